@@ -73,8 +73,9 @@ export interface HttpSettings {
   /** Maximum concurrent requests, excluding event streams; further ones wait. 0 = no limit. */
   readonly maxRequests: number;
   readonly authType: 'basic' | 'jwt' | 'no_auth';
-  /** If empty with authType basic, only loopback may be bound and every caller is admin. */
+  /** If empty with authType basic, only loopback may be bound, and every caller is admin unless `needsLogin`. */
   readonly users: readonly WebUser[];
+  readonly needsLogin?: boolean;
   readonly jwt: JwtSettings | null;
 }
 

@@ -41,12 +41,16 @@ function decide(realm: Realm, identity: Identity, action: AccountAction, topic: 
   if (accounts === null) return 'others';
   if (identity.internal && (identity.username === null || accounts.get(identity.username) === undefined))
     return 'others';
-  const verdict = accounts.verdict(identity, action, topic);
+  const verdict = accounts.verdict(identity, action, topic, isConfined(realm));
   if (verdict !== null) return verdict.allowed ? 'allowed' : 'denied';
   if (isGoverned(realm, identity, action)) return 'others';
   // A user without an account gets no default access, except to use and end subscriptions that another source grants.
   const follows = (action === 'deliver' || action === 'unsubscribe') && isGoverned(realm, identity, 'subscribe');
   return follows && accounts.allowsByDefault(action, topic) ? 'others' : 'nobody';
+}
+
+function isConfined({ acl, rules }: Realm): boolean {
+  return acl !== null || rules !== null;
 }
 
 /** Whether a source other than the accounts could grant this action to this client. */
@@ -158,7 +162,7 @@ export class ChainAuthorizer implements Authorizer {
     if (action === 'publish' && !mayWrite(topic) && (topic !== CONTROL_TOPIC || accounts === null))
       return { allowed: false, rule: 'server topics are read-only' };
     const decision = decide(realm, identity, action, topic);
-    const opinions: (Explanation | null)[] = [accounts?.verdict(identity, action, topic) ?? null];
+    const opinions: (Explanation | null)[] = [accounts?.verdict(identity, action, topic, isConfined(realm)) ?? null];
     if (decision === 'nobody' || (action === 'publish' && topic === CONTROL_TOPIC && !this.mayControl(identity)))
       opinions.push({ allowed: false, rule: 'no role entry matches and there is no other source of rights' });
     if (decision !== 'others') {

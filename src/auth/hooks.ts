@@ -105,6 +105,11 @@ export class Hooks implements UserSource {
     this.warn = limitLog(deps.log, () => deps.clock.mono(), LOG_PERIOD_MS);
   }
 
+  get decidesAccess(): boolean {
+    const { authenticate, authorizePublish, authorizeSubscribe } = this.given;
+    return (authenticate ?? authorizePublish ?? authorizeSubscribe) !== undefined;
+  }
+
   /** Decides on a client that no other source knows. */
   async check(credentials: Credentials): Promise<SourceAnswer> {
     const judged = await this.authenticate(credentials, credentials.password);

@@ -8,7 +8,6 @@ import { GatewayError } from '../base/errors.ts';
 import type { Ledger } from '../base/flow/ledger.ts';
 import type { Log } from '../base/log/log.ts';
 import type { Metrics } from '../base/metrics.ts';
-import type { Book } from '../formats/accounts.ts';
 import type { Accounts, Reading } from './accounts/accounts.ts';
 import { type AclFile, loadAclFile } from './acl/file.ts';
 import { AclRules } from './acl/rules.ts';
@@ -100,7 +99,6 @@ export async function loadRealms(options: AuthOptions, tools: Tools): Promise<Re
   const made = new Map<string, Realm>();
   for (const [name, own] of options.listeners) made.set(name, listenerRealm(base, own, files, tools));
   warn(files, tools.deps.log);
-  if (reading !== null) warnOfOpenDelivery(reading.reading.book, [base, ...made.values()], tools.deps.log);
   return { base, listeners: made, reading };
 }
 
@@ -111,15 +109,6 @@ function warn({ passwords, acls }: Files, log: Log): void {
     }
   }
   for (const acl of acls.values()) for (const text of acl.warnings) log('warn', 'AUTH-WARNING', { text });
-}
-
-/** An ACL file grants subscriptions and filters deliveries, but is not asked about those that the accounts allow. */
-function warnOfOpenDelivery({ defaults }: Book, realms: readonly Realm[], log: Log): void {
-  if (!defaults.publishClientReceive || !realms.some(({ accounts, acl }) => accounts !== null && acl !== null)) return;
-  const text =
-    'acl_file lets accounts and anonymous clients subscribe to #, and does not limit what they receive ' +
-    'while the default access of dynamic_security allows publishClientReceive';
-  log('warn', 'AUTH-WARNING', { text });
 }
 
 /** Reads the accounts file. Reuses the Accounts object if the path is unchanged. */

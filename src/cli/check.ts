@@ -1,7 +1,5 @@
 // `tidegate check [-c FILE] [--set key=value] [--print|--files]`: validates a configuration. Can also print the
-// effective one, or its files. Opens no port and starts nothing. Exit codes: 0 valid (even with warnings), 78 invalid,
-// and 1 if a null that decides who gets in is ignored. The gateway starts with such a file, but not as its writer has
-// meant.
+// effective one, or its files. Opens no port and starts nothing. Exit codes: 0 valid (even with warnings), 78 invalid.
 import { accessSync, constants } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { type Command, Option } from 'commander';
@@ -9,7 +7,6 @@ import type { Loaded } from '../config/config.ts';
 import { loadWithSource } from '../config/load.ts';
 import { isRead, namedFiles } from '../config/named-files.ts';
 import { fileError, formatProblem, type Problem } from '../config/problem.ts';
-import { keepsOldAccess } from '../config/resets.ts';
 import { ROOT } from '../config/schema/schema.ts';
 import { withUnits } from '../config/schema/units.ts';
 import { type BlockNode, nodeAt } from '../config/text/node.ts';
@@ -69,13 +66,11 @@ export async function check(
   // A start would stop at the first file that is missing.
   const failure = missing.length === 0 ? await place.startProblem?.(loaded, cwd) : null;
   if (failure) warnings.push({ at: wholeFile(loaded), key: 'a start would fail', message: failure });
-  for (const one of warnings) io.stderr.write(`${formatProblem(one)} (${keepsOldAccess(one) ? 'error' : 'warning'})\n`);
-  const errors = warnings.filter(keepsOldAccess).length;
-  const verdict = errors === 0 ? 'ok' : 'failed, because an ignored null decides who gets in';
+  for (const one of warnings) io.stderr.write(`${formatProblem(one)} (warning)\n`);
   if (options.print) io.stdout.write(`${JSON.stringify(withUnits(ROOT, loaded.masked, true), null, 2)}\n`);
   else if (options.files) io.stdout.write(fileLines(loaded));
-  else io.stdout.write(`${loaded.file ?? 'built-in defaults'}: ${verdict}${count(warnings.length - errors)}\n`);
-  return errors === 0 ? 0 : 1;
+  else io.stdout.write(`${loaded.file ?? 'built-in defaults'}: ok${count(warnings.length)}\n`);
+  return 0;
 }
 
 /** Paths are as they are written, and come last, since they may contain anything. */
@@ -117,7 +112,7 @@ export function registerCheck(program: Command, context: Context): void {
     .description('validate a configuration; nothing is started')
     .option('--print', 'show the effective configuration as JSON, secrets masked')
     .addOption(new Option('--files', 'list its files: use, key and path, separated by tabs').conflicts('print'))
-    .addHelpText('after', '\nExit codes: 0 valid, 1 an ignored null decides who gets in, 78 not valid.')
+    .addHelpText('after', '\nExit codes: 0 valid, 78 not valid.')
     .action(async (options: CheckOptions) => {
       context.exit(await check(options, context.io, thisProcess()));
     });

@@ -69,12 +69,18 @@ export type PersistenceConfig = Omit<Effective<ValueOf<typeof PERSISTENCE>>, 'en
 
 type HttpKeys = NonNullable<Effective<ValueOf<typeof HTTP_SERVER>>>;
 /** A user of the console and REST API. The password is plain text, or a hash in a format of formats/hash-formats.ts. */
-export type WebUserConfig = Omit<Effective<ValueOf<typeof WEB_USER>>, 'enable'> & { readonly username: string };
+export type WebUserConfig = Omit<Effective<ValueOf<typeof WEB_USER>>, 'enable'> & {
+  readonly username: string;
+  /** Where its password is written. */
+  readonly source: Position;
+};
 
 /** ipAddr is loopback when there are no credentials. */
 export type HttpServerConfig = Omit<HttpKeys, 'enable' | 'users' | 'jwt' | 'tls'> & {
   /** http_server.username (as admin) and the enabled entries of http_server.users. */
   readonly users: readonly WebUserConfig[];
+  /** Whether any user is written, even one that is disabled. */
+  readonly namesUsers: boolean;
   /** Path of the public key for authType jwt. */
   readonly jwtPublicKeyfile: string | null;
   /** Required claims of a token; null = not checked. */

@@ -173,13 +173,13 @@ function read<B, T>(key: Key<B>, document: Tree, current: Tree | null, build: (b
   const node = keepSecrets(toNode(document, '', 0, sink), key, current, '', sink);
   const block = sink.problems.length > 0 ? undefined : key.read(node, '', sink);
   const value = block === undefined || sink.problems.length > 0 ? undefined : build(block, sink);
+  if (value !== undefined && sink.problems.length === 0) checkEffects(key, block, sink);
   if (block === undefined || value === undefined || sink.problems.length > 0) {
     return {
       ok: false,
       problems: sink.problems.map((p) => ({ pointer: pointer(p.key), message: `${p.key}: ${p.message}` })),
     };
   }
-  checkEffects(key, block, sink);
   const warnings = [...sink.warnings, ...sink.needlessLine()].map((w) => `${w.key}: ${w.message}`);
   const shown = (mask: boolean): Tree => key.show(block, mask) as Tree;
   return { ok: true, value, tree: shown(false), masked: shown(true), warnings, node };

@@ -79,7 +79,7 @@ export function withoutOrphans(tree: BlockNode, warnings: Problem[]): BlockNode 
     else if (enable?.at.file.endsWith(KEPT_NAME)) {
       orphans.push(path);
       const orphan = node.replaces ? 'removed' : 'undefined';
-      warnings.push({ at: enable.at, key: path.join('.'), message: ORPHANS[orphan], orphan });
+      warnings.push({ at: enable.at, key: path.join('.'), message: ORPHANS[orphan] });
     }
   };
   visit(tree.fields.get('bridges')?.value, ['bridges']);

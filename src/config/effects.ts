@@ -68,7 +68,10 @@ function visitBlock(fields: BlockKeys, scope: BlockScope, isOptional: boolean, s
       visit(key, value, scope, sink);
     } else if (isMeant(key, value, unmet, () => isPrinted(fields, block, sink), sink)) {
       const isOnlyKey = isOptional && sink.chosen(block).length === 1;
-      report(block, name, isOnlyKey ? keepingBlock(unmet) : unmet, isBlock ? sink.chosen(value as Values) : [], sink);
+      const inner = isBlock ? sink.chosen(value as Values) : [];
+      // An empty TLS block promises nothing. The console leaves one when its last field is cleared.
+      const weighed = ['tls', 'ssl'].includes(name) && inner.length === 0 ? { ...unmet, weight: undefined } : unmet;
+      report(block, name, isOnlyKey ? keepingBlock(weighed) : weighed, inner, sink);
     }
   }
 }

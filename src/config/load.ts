@@ -32,7 +32,7 @@ import { refusedRules, withoutBlocks } from './nanomq/refused-rules.ts';
 import { overriddenWarnings } from './overridden.ts';
 import { applyOverrides } from './overrides.ts';
 import { ConfigError, fileError, type Position, type Problem, syntaxError } from './problem.ts';
-import { withUsableResets } from './resets.ts';
+import { resetWarnings, withResetHint } from './resets.ts';
 import { type CheckedRoot, ROOT } from './schema/schema.ts';
 import { DEFAULTS, Sink } from './sink.ts';
 import { ANY_SITE, asAnySite, withNameLeftOpen, withSiteName } from './site-name.ts';
@@ -55,7 +55,7 @@ import {
 import { layOver, type RawBlock } from './text/raw.ts';
 import { type EnvLookup, resolveTree } from './text/resolve.ts';
 import { parseToml } from './text/toml.ts';
-import { variableWarnings } from './variables.ts';
+import { checkVariables } from './variables.ts';
 
 /** Tried in this order when no file is named. */
 const PLACES = ['./tidegate.conf', './tidegate.toml', '/etc/tidegate/tidegate.conf', '/etc/tidegate/tidegate.toml'];
@@ -83,16 +83,41 @@ function commonTree(options: LoadOptions, { config, snapshot }: Loaded): Tree | 
 /** Like loadConfig, and also returns what was written, with its positions. A running gateway keeps only its bridges. */
 export function loadWithSource(options: LoadOptions): { loaded: Loaded; source: BlockNode } {
   const { snapshot = new DiskSnapshot() } = options;
-  const { result, warnings } = withUsableResets((assembly, onTree) => loadOnce(options, snapshot, assembly, onTree));
-  return { ...result, loaded: { ...result.loaded, warnings: [...warnings, ...result.loaded.warnings] } };
+  const { env = {} } = options;
+  const assembly = new Assembly();
+  const { tree, main, files, referred, lookup, sink, locked } = assemble(options, snapshot, assembly);
+  const { root, config } = checkTree(tree, env, sink, lookup);
+  checkVariables(env, referred, tree, (config.httpServer?.users.length ?? 0) > 0, sink);
+  if (sink.problems.length > 0) throw new ConfigError(sink.problems);
+  const losses = resetWarnings(tree, assembly, (other) => assemble(options, snapshot, other).tree);
+  const loaded = {
+    config,
+    warnings: [...losses, ...sorted([...sink.warnings, ...sink.needlessLine()]), ...sink.rest()],
+    file: main,
+    files,
+    variables: [...referred].filter((name) => own(env, name) !== undefined),
+    snapshot,
+    ...locked,
+    tree: ROOT.show(root, false) as Tree,
+    masked: ROOT.show(root, true) as Tree,
+    writtenBridges: nodeAt(tree, ['bridges']),
+  };
+  return { loaded, source: tree };
 }
 
-function loadOnce(
-  options: LoadOptions,
-  snapshot: DiskSnapshot,
-  assembly: Assembly,
-  onTree: (tree: BlockNode) => void,
-): { loaded: Loaded; source: BlockNode } {
+/** What the files, the environment and `--set` say together, before it is checked. */
+interface Assembled {
+  readonly tree: BlockNode;
+  readonly main: string | null;
+  readonly files: string[];
+  /** The variables that `lookup` has been asked for. */
+  readonly referred: ReadonlySet<string>;
+  readonly lookup: EnvLookup;
+  readonly sink: Sink;
+  readonly locked: Pick<Loaded, 'lockedOut' | 'keptKeys'>;
+}
+
+function assemble(options: LoadOptions, snapshot: DiskSnapshot, assembly: Assembly): Assembled {
   const { env = {}, set = [], cwd = process.cwd(), nanomqDefaults = false } = options;
   const files: string[] = [];
   const sink = new Sink();
@@ -120,22 +145,7 @@ function loadOnce(
     ? { tree: blockNode(DEFAULTS) }
     : readMain(source, how, { files, warnings: sink.warnings });
   const tree = shut.reduce((all, path) => withNode(all, path, textNode('false', DEFAULTS)), complete(written, sink));
-  onTree(tree);
-  const { root, config } = checkTree(tree, env, sink, lookup);
-  sink.warnings.push(...variableWarnings(env, referred, (config.httpServer?.users.length ?? 0) > 0));
-  const loaded = {
-    config,
-    warnings: [...sorted([...sink.warnings, ...sink.needlessLine()]), ...sink.rest()],
-    file: main,
-    files,
-    variables: [...referred].filter((name) => own(env, name) !== undefined),
-    snapshot,
-    ...locked,
-    tree: ROOT.show(root, false) as Tree,
-    masked: ROOT.show(root, true) as Tree,
-    writtenBridges: nodeAt(tree, ['bridges']),
-  };
-  return { loaded, source: tree };
+  return { tree, main, files, referred, lookup, sink, locked };
 }
 
 export interface CheckedTree {
@@ -156,6 +166,7 @@ export function checkTree(
   lookup: EnvLookup = (name) => own(env, name),
 ): CheckedTree {
   const rewind = sink.mark();
+  sink.hasVariable = (name) => own(env, name) !== undefined;
   misplacedKeys(ROOT, tree, sink);
   const root = ROOT.read(withListeners(withSiteName(tree)), '', sink);
   if (sink.problems.length === 0 && root !== undefined) {
@@ -172,7 +183,8 @@ export function checkTree(
   }
   const pruned = withoutIncomplete(ROOT, tree, sink.problems);
   const problems = sink.problems.filter((problem) => !pruned.excused.has(problem));
-  if (problems.length > 0 || pruned.excused.size === 0) throw new ConfigError([...sorted(problems), ...sink.rest()]);
+  if (problems.length > 0 || pruned.excused.size === 0)
+    throw new ConfigError([...sorted(problems).map((problem) => withResetHint(problem, tree)), ...sink.rest()]);
   rewind();
   for (const { at, key, message } of pruned.warnings) sink.warn(at, key, message, { incomplete: true });
   return checkTree(pruned.tree, env, sink, lookup);

@@ -4,7 +4,7 @@
 //
 // An entry is taken for a key of a block around the map if that key would accept its value and is not written there.
 // Its name must also be an unlikely one for an entry: see isSuspect().
-// It stays an entry, with one exception: see isKeyOfAuth().
+// It stays an entry, with a warning. Only a key of `auth` among the users is an error.
 import { decidesAccess, guardOf } from './guards.ts';
 import { isToml } from './problem.ts';
 import { AUTH } from './schema/auth.ts';
@@ -19,8 +19,8 @@ interface OuterBlock {
   readonly path: string;
 }
 
-/** Such a name in auth.password makes no user, or `allow_anonymous` would log in with the password `false`. */
-export function isKeyOfAuth(name: string): boolean {
+/** In auth.password, such a key would guard nothing, and `allow_anonymous` would log in with the password `false`. */
+function isKeyOfAuth(name: string): boolean {
   return name.includes('_') && AUTH.inside?.kind === 'fields' && Object.hasOwn(AUTH.inside.fields, name);
 }
 
@@ -49,10 +49,12 @@ function checkEntry(name: string, { at, value }: Member, path: string, around: O
   if (owner === undefined) return;
   const place = placeIn(owner, isToml(at.file));
   const taken = path === 'auth.password' ? 'a user' : 'an entry of this map';
-  const message = isNoUser
-    ? `has no effect here, and makes no user; it belongs ${place}`
-    : `is taken as ${taken}; the key of this name belongs ${place}`;
-  sink.warn(at, joinPath(path, name), message, path.startsWith('auth.') ? ACCESS : undefined);
+  const key = joinPath(path, name);
+  if (isNoUser) sink.problem(at, key, `would be taken as a user; it belongs ${place}`);
+  else {
+    const message = `is taken as ${taken}; the key of this name belongs ${place}`;
+    sink.warn(at, key, message, path.startsWith('auth.') ? ACCESS : undefined);
+  }
 }
 
 /** Plain words such as `to` or `username` are ordinary entries, so they count only if the key decides who gets in. */

@@ -21,19 +21,8 @@ export interface Problem {
   readonly access?: true;
   /** A warning about a block that is switched off and incomplete, so that its name may be misspelt. */
   readonly incomplete?: true;
-  /** A warning about the kept switch of a bridge that a null has removed, or that no file defines. */
-  readonly orphan?: 'removed' | 'undefined';
   /** A warning about a kept change: it overrides a value of the files, or a lock has not settled it. */
   readonly kept?: 'overridden' | 'unsettled';
-  /** A warning about a null that is ignored: config/resets.ts. */
-  readonly ignoredReset?: IgnoredReset;
-}
-
-export interface IgnoredReset {
-  /** The error that the key would have if the null counted. */
-  readonly reason: string;
-  /** The keys that stay in force against the null, and that decide who gets in. */
-  readonly accessKeys: readonly string[];
 }
 
 export function isToml(file: string): boolean {

@@ -19,6 +19,8 @@ const MAX_NAMED = 20;
 export class Sink {
   readonly problems: Problem[] = [];
   readonly warnings: Problem[] = [];
+  /** Whether the environment sets this variable. */
+  hasVariable: (name: string) => boolean = () => false;
   /** Count of discarded problems and warnings. */
   private more = 0;
   private readonly needlessKeys: { at: Position; key: string }[] = [];

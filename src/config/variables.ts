@@ -1,12 +1,13 @@
-// Warns of variables of the environment that look like ours but have no effect, and suggests the right spelling. Pure.
+// Reports variables of the environment that look like ours but have no effect, and suggests the right spelling. Pure.
 // Source: Kubernetes, "Service", on the environment variables for discovering services.
-import { decidesAccess, guardOf } from './guards.ts';
+import { decidesAccess, guardOf, isWritten } from './guards.ts';
 import type { Variables } from './nanomq/environment.ts';
 import { variableFor } from './overrides.ts';
 import type { Problem } from './problem.ts';
 import type { Key } from './schema/key.ts';
 import { ROOT } from './schema/schema.ts';
-import { ACCESS } from './sink.ts';
+import { ACCESS, type Sink } from './sink.ts';
+import type { BlockNode } from './text/node.ts';
 import { nearest } from './values.ts';
 
 type Path = readonly string[];
@@ -32,19 +33,28 @@ const SERVICE_URL = /^(?:tcp|udp|sctp):\/\//;
  * @param referred the variables to which the files refer
  * @param hasWebLogin whether `ctl` could use a password at this gateway
  */
-export function variableWarnings(env: Variables, referred: ReadonlySet<string>, hasWebLogin: boolean): Problem[] {
+export function checkVariables(
+  env: Variables,
+  referred: ReadonlySet<string>,
+  tree: BlockNode,
+  hasWebLogin: boolean,
+  sink: Sink,
+): void {
   const names = Object.keys(env).filter((name) => name.toUpperCase().startsWith(PREFIX) && !referred.has(name));
-  return names.sort().flatMap((name) => {
+  for (const name of names.sort()) {
     const value = env[name];
-    if (!value || name.startsWith(variableFor([])) || isServiceLink(name, value)) return [];
+    if (!value || name.startsWith(variableFor([])) || isServiceLink(name, value)) continue;
     const rest = name.slice(PREFIX.length);
-    if (!name.startsWith(PREFIX) || !KNOWN.includes(rest)) return misspelt(name, rest);
-    if (!IMAGE_LOGIN.includes(rest) || env.TIDEGATE_LISTEN || env.TIDEGATE_URL) return [];
+    if (!name.startsWith(PREFIX) || !KNOWN.includes(rest)) {
+      reportMisspelt(name, rest, tree, sink);
+      continue;
+    }
+    if (!IMAGE_LOGIN.includes(rest) || env.TIDEGATE_LISTEN || env.TIDEGATE_URL) continue;
     // `ctl` reads the password, but takes the name from --user or TIDEGATE_USER.
-    if (hasWebLogin && (rest !== 'USERNAME' || env.TIDEGATE_USER)) return [];
+    if (hasWebLogin && (rest !== 'USERNAME' || env.TIDEGATE_USER)) continue;
     const ways = `set TIDEGATE_LISTEN too in the container image, or else ${variableFor(['auth', 'password', 'USER'])}`;
-    return { ...ignored(name, ways), key: 'sets no login', ...ACCESS };
-  });
+    sink.warnings.push({ ...ignored(name, ways), key: 'sets no login', ...ACCESS });
+  }
 }
 
 /** For a start. Other commands may run inside the image, and the entry point prepares nothing for them. */
@@ -63,7 +73,8 @@ function ignored(name: string, message: string): Problem {
   return { at: { file: `environment ${name}`, line: 0, column: 0 }, key: 'has no effect', message };
 }
 
-function misspelt(name: string, rest: string): Problem {
+/** It is an error if the variable spells a key of the users or their rights, and nothing else sets that key. */
+function reportMisspelt(name: string, rest: string, tree: BlockNode, sink: Sink): void {
   const words = rest.toLowerCase().split(/[_.]+/).filter(Boolean);
   const exact = keyNamed(words);
   const fromFile = exact === null && words.at(-1) === 'file' ? keyNamed(words.slice(0, -1)) : null;
@@ -74,10 +85,14 @@ function misspelt(name: string, rest: string): Problem {
   const path = exact ?? fromFile ?? (known === undefined ? similarKey(words) : null);
   if (path === null) {
     const general = `a key is set by ${variableFor(['section', 'key'])}, with two underscores and in lower case`;
-    return ignored(name, known === undefined ? general : `did you mean ${PREFIX}${known}?`);
+    sink.warnings.push(ignored(name, known === undefined ? general : `did you mean ${PREFIX}${known}?`));
+    return;
   }
   const warning = ignored(name, `did you mean ${variableFor(path)}${fromFile === null ? '' : '_FILE'}?`);
-  return decidesAccess(guardOf(path)) ? { ...warning, ...ACCESS } : warning;
+  const guard = guardOf(path);
+  const guards = decidesAccess(guard) && (path[0] === 'auth' || ['login', 'credentials'].includes(guard.kind));
+  if (guards && (exact ?? fromFile) !== null && !isWritten(tree, path)) sink.problems.push(warning);
+  else sink.warnings.push(decidesAccess(guard) ? { ...warning, ...ACCESS } : warning);
 }
 
 /** The key that the words spell, with or without its section. */

@@ -1,7 +1,9 @@
-// Console and REST API users: http_server.username and http_server.users as one list. Pure: problems go to the sink and
-// never echo a password. Only the format of a hash is checked here; gateway/ verifies it.
+// Console and REST API users: http_server.username and http_server.users as one list, and who gets in if it is empty.
+// Pure: problems go to the sink and never echo a password. Only the format of a hash is checked here; gateway/ verifies
+// it.
 import { looksHashed, parseHash } from '../formats/password-hash.ts';
-import type { WebUserConfig } from './config.ts';
+import type { Config, WebUserConfig } from './config.ts';
+import type { ListenerConfig } from './listeners.ts';
 import type { HTTP_SERVER } from './schema/http-server.ts';
 import type { ValueOf } from './schema/key.ts';
 import type { Sink } from './sink.ts';
@@ -34,14 +36,39 @@ export function buildWebUsers(http: HttpKeys, sink: Sink): WebUserConfig[] {
   if (username !== null && password !== null) {
     const wrong = password === '' ? null : wrongPassword(password);
     if (wrong !== null) sink.refuse(http, 'password', wrong);
-    users.push({ username, password, role: 'admin' });
+    users.push({ username, password, role: 'admin', source: sink.at(http, 'password') });
   }
   for (const [name, user] of http.users) {
     const badName = name === username ? 'http_server.username already defines this user' : wrongName(name);
     if (badName !== null) sink.refuse(user, 'role', badName);
     const badPassword = wrongPassword(user.password);
     if (badPassword !== null) sink.refuse(user, 'password', badPassword);
-    if (user.enable) users.push({ username: name, password: user.password, role: user.role });
+    const source = sink.at(user, 'password');
+    if (user.enable) users.push({ username: name, password: user.password, role: user.role, source });
   }
   return users;
+}
+
+/**
+ * Whether a console without users must admit nobody. An admin reads and publishes every topic, so the console is open
+ * to all local processes only while MQTT gives them as much.
+ */
+export function needsLogin({ httpServer, listeners, auth }: Config): boolean {
+  const hasRights = (auth.acl ?? auth.aclFile ?? auth.dynamicSecurity ?? auth.httpAuth?.aclReq ?? null) !== null;
+  if (httpServer?.namesUsers || hasRights || auth.httpAuth?.ask === 'all') return true;
+  return listeners.length === 0 ? !auth.allowAnonymous : !listeners.some(isOpenToAll);
+}
+
+function isOpenToAll(listener: ListenerConfig): boolean {
+  const { kind, mode, tls, identity, proxyCertificate, aclFile, mountPoint, useUsernameAsClientId } = listener;
+  const needsProof =
+    identity !== null || proxyCertificate || tls?.failIfNoPeerCert || tls?.psk || useUsernameAsClientId;
+  // A socket file takes write permission to connect.
+  const isReachable = kind !== 'unix' || /[2367]$/.test(mode ?? '');
+  return listener.allowAnonymous && isReachable && !needsProof && aclFile === null && mountPoint === '';
+}
+
+/** Whether nobody can log in to the console. */
+export function lacksFirstUser(config: Config): boolean {
+  return config.httpServer?.authType === 'basic' && config.httpServer.users.length === 0 && needsLogin(config);
 }

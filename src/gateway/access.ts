@@ -71,7 +71,7 @@ export function sessionsPart(access: AccessPart, engine: () => Engine): Part {
       return {
         commit: async () => {
           broker.accessChanged();
-          if (revoked !== null) effects.clientsDropped = broker.dropRevoked(revoked);
+          if (revoked !== null) effects.clientsDropped += broker.dropRevoked(revoked);
           // An accounts file that is missing at the start, on a disk not yet mounted, must not cost the subscriptions.
           const isMissing = before === null && control.accounts !== null && !existsSync(control.accounts.path);
           await broker.endSubscriptions((who, filter) => !isMissing && control.deniesSubscription(who, filter));

@@ -1,9 +1,11 @@
 // The part that checks the TLS material of every client and server before a change, and watches its expiry. Also lists
 // subjects and expiry dates for REST (/certificates), `tidegate check` and `tidegate doctor`. A revocation list counts
-// as a certificate, since it expires too. Those who use the material take it from base/net/tls-source.ts.
+// as a certificate, since it expires too. Those who use the material take it from base/net/tls-source.ts. Whenever the
+// files of a server are read again, the peers whose certificate or key they revoke are disconnected.
 
 import { X509Certificate } from 'node:crypto';
 import { statSync } from 'node:fs';
+import type { Socket } from 'node:net';
 import { resolve } from 'node:path';
 import type { CertificateView } from '../admin/admin.ts';
 import type { Clock, Timer } from '../base/clock.ts';
@@ -24,6 +26,7 @@ import type { TlsNameConfig } from '../config/listeners.ts';
 import { namedFiles } from '../config/named-files.ts';
 import { nngBridges } from '../config/nng-bridges.ts';
 import { certificateFacts } from '../transport/tls/examine.ts';
+import type { TlsPeers } from '../transport/tls/peers.ts';
 import { listPeriod, type UnlistedAuthorities, unlistedAuthorities } from '../transport/tls/revocations.ts';
 import type { TlsServerOptions } from '../transport/transport.ts';
 import type { Degradation, Part, Prepared, Transition } from './lifecycle.ts';
@@ -157,6 +160,8 @@ interface TlsUse {
   readonly check: () => Promise<void>;
   /** Its owner starts without it and keeps trying. */
   readonly retries: boolean;
+  /** Absent for a client. */
+  readonly server?: TlsServerOptions;
 }
 
 function usesOf(
@@ -170,7 +175,7 @@ function usesOf(
       const { TlsDoor } = await import('../transport/tls/tls.ts');
       new TlsDoor(tls, namesOf(tls, names), 0, () => {});
     };
-    uses.push({ owner, settings: { tls, names }, check, retries });
+    uses.push({ owner, settings: { tls, names }, check, retries, server: tls });
   };
   const client = (owner: string, tls: ClientTls | null | undefined, retries = true): void => {
     // With the system's CAs and no certificate of its own, there is nothing to check.
@@ -183,7 +188,7 @@ function usesOf(
   if (http?.tls) {
     const { tls } = http;
     const check = async (): Promise<void> => void (await import('../transport/tls/https.ts')).httpsContext(tls);
-    uses.push({ owner: 'http_server', settings: tls, check, retries: false });
+    uses.push({ owner: 'http_server', settings: tls, check, retries: false, server: tls });
   }
   for (const { type, name, enable, tlsServer, tlsClient } of nngBridges(bridges.nng)) {
     if (!enable) continue;
@@ -213,13 +218,15 @@ export class CertificatesPart implements Part {
   readonly name = 'certificates';
   readonly watch: CertificateWatch;
   private readonly parts: CertificateWatchParts;
+  private readonly peers: TlsPeers;
   /** By owner and settings. */
   private checked = new Map<string, Checked>();
   private http: Config['httpServer'] = null;
   private timer: Timer | null = null;
 
-  constructor(parts: CertificateWatchParts) {
+  constructor(parts: CertificateWatchParts, peers: TlsPeers) {
     this.parts = parts;
+    this.peers = peers;
     this.watch = new CertificateWatch(parts);
   }
 
@@ -243,9 +250,11 @@ export class CertificatesPart implements Part {
       problems.push(`${use.owner}: ${errorText(now.error)}`);
     }
     if (problems.length > 0) throw new Error(problems.join('\n'));
+    if (dryRun) effects.clientsDropped += (await this.revoked(checked)).length;
     return {
-      commit: () => {
+      commit: async () => {
         this.checked = checked;
+        if (reread) effects.clientsDropped += await this.endRevoked();
         if (before === null) this.watch.start();
         else if (before !== next) this.watch.look();
         if (checked.size > 0) this.timer ??= this.parts.clock.every(POLL_MS, () => void this.poll());
@@ -276,7 +285,33 @@ export class CertificatesPart implements Part {
       if (now.error === null) log(old.error === null ? 'info' : 'error', 'TLS-RENEWED', { part: old.use.owner });
       else log('error', 'TLS-UNUSABLE', { part: old.use.owner, error: errorText(now.error) });
       this.watch.look();
+      await this.endRevoked();
     }
+  }
+
+  /** Returns their number. */
+  private async endRevoked(): Promise<number> {
+    const sockets = await this.revoked(this.checked);
+    for (const socket of sockets) {
+      this.parts.log('warn', 'TLS-REVOKED', { remote: socket.remoteAddress });
+      socket.destroy();
+    }
+    return sockets.length;
+  }
+
+  private async revoked(checked: ReadonlyMap<string, Checked>): Promise<Socket[]> {
+    if (this.peers.isEmpty) return [];
+    const { peerJudge } = await import('../transport/tls/tls.ts');
+    const servers = [...checked.values()].flatMap(({ use }) => use.server ?? []);
+    const judges = servers.map((tls) => {
+      try {
+        return peerJudge(tls);
+      } catch {
+        // checkOf() reports such files.
+        return { tls, revokes: () => false };
+      }
+    });
+    return this.peers.revoked(judges);
   }
 }
 

@@ -23,6 +23,7 @@ import type { Config, Loaded, LogConfig } from '../config/config.ts';
 import { nativeDriver } from '../sp/native.ts';
 import type { SpDriver } from '../sp/sp.ts';
 import { MemoryNetwork } from '../transport/memory.ts';
+import { TlsPeers } from '../transport/tls/peers.ts';
 import type { Bound, Connection } from '../transport/transport.ts';
 import { Addresses } from './addresses.ts';
 import { namesByType } from './bridging.ts';
@@ -99,6 +100,7 @@ export class Gateway implements Service {
     const budgetBytes = (): number => this.budgetBytes();
     const addresses = new Addresses(log, [], () => this.current.withoutKept());
     const { ports } = addresses;
+    const tlsPeers = new TlsPeers();
     const transports = spTransports(this.network, parts.transports);
     this.common = common;
     this.current = new RunningConfig(loaded, {
@@ -114,13 +116,17 @@ export class Gateway implements Service {
     this.extensions = new Extensions(parts.hooks ?? null, common);
     this.native = nativeDriver({
       ...common,
-      transports: { ...transports, listen: (target, options) => transports.listen(target, { ...options, ports }) },
+      transports: {
+        ...transports,
+        listen: (target, options) => transports.listen(target, { ...options, ports, tlsPeers }),
+      },
       frameBytes: () => budgetBytes() / 4,
     });
     this.list = new PartList({
       common,
       current: this.current,
       addresses,
+      tlsPeers,
       extensions: this.extensions,
       happenings,
       tail,

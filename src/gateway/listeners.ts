@@ -6,6 +6,7 @@ import { logRefusal } from '../base/log/refusals.ts';
 import { isLoopback } from '../base/net/networks.ts';
 import type { Broker, ListenerContext } from '../broker/broker.ts';
 import type { ListenerConfig } from '../config/listeners.ts';
+import type { TlsPeers } from '../transport/tls/peers.ts';
 import type { Accept, Bound, Listener, Occupancy, Reject } from '../transport/transport.ts';
 import type { Addresses } from './addresses.ts';
 import type { Common, Part, Prepared, Transition } from './lifecycle.ts';
@@ -34,6 +35,7 @@ interface Open {
 
 export interface ListenersParts extends Common {
   readonly addresses: Addresses;
+  readonly tlsPeers: TlsPeers;
   readonly broker: () => Broker;
   readonly access: () => AccessControl;
 }
@@ -44,8 +46,8 @@ export class Listeners implements Part {
   private readonly open = new Map<string, Open>();
   /** Closed listeners whose clients may still be connected. */
   private closed: readonly Open[] = [];
-  /** The names as configured. */
-  private order: readonly string[] = [];
+  /** An open listener keeps its first settings, although a reload can change who gets in without closing it. */
+  private configured: readonly ListenerConfig[] = [];
   /** Monotonic ms of the last descriptor shortage. */
   private shortMs = Number.NEGATIVE_INFINITY;
 
@@ -54,7 +56,7 @@ export class Listeners implements Part {
   }
 
   get bound(): Bound[] {
-    return this.order.flatMap((name) => this.open.get(name)?.bound ?? []);
+    return this.configured.flatMap(({ name }) => this.open.get(name)?.bound ?? []);
   }
 
   prepare({ next, changes, effects }: Transition): Prepared {
@@ -74,7 +76,7 @@ export class Listeners implements Part {
           await this.add(config, mqtt.maxPacketSize, this.inherit(config, listeners));
         }
         this.closed = this.closed.filter(({ occupancy }) => occupancy.open > 0);
-        this.order = listeners.map(({ name }) => name);
+        this.configured = listeners;
       },
     };
   }
@@ -89,7 +91,7 @@ export class Listeners implements Part {
   }
 
   private async add(config: ListenerConfig, maxPacketBytes: number, occupancy: Occupancy): Promise<void> {
-    const { log, metrics, addresses } = this.parts;
+    const { log, metrics, addresses, tlsPeers } = this.parts;
     const [broker, access] = [this.parts.broker(), this.parts.access()];
     const { name } = config;
     const context: ListenerContext = {
@@ -112,7 +114,8 @@ export class Listeners implements Part {
       else logRefusal(log, { ...fields, ...shown, hint });
     };
     const accept: Accept = (connection, arrivedMs) => broker.accept(connection, context, arrivedMs);
-    const handlers = { accept, reject, ports: addresses.ports, occupancy };
+    const needsLogin = (): boolean => this.configured.find((one) => one.name === name)?.allowAnonymous === false;
+    const handlers = { accept, reject, ports: addresses.ports, occupancy, tlsPeers, needsLogin };
     const listener = mqttListener(config, handlers, maxPacketBytes);
     const bound = await listener.start();
     this.open.set(name, { config, listener, bound, maxPacketBytes, occupancy });

@@ -219,7 +219,7 @@ function webUsers(http: HttpServerConfig | null): WebUser[] {
 
 /** @param started the startup settings: address and authentication type cannot change at run time */
 export function httpSettings(started: HttpServerConfig, now: HttpServerConfig): HttpSettings {
-  const key = now.jwtPublicKeyfile;
+  const key = started.authType === 'jwt' ? now.jwtPublicKeyfile : null;
   return {
     host: started.ipAddr,
     port: started.port,

@@ -14,6 +14,7 @@ import { Taps } from '../bridge/nng/taps.ts';
 import type { Engine } from '../broker/broker.ts';
 import type { Config, Loaded, LogConfig } from '../config/config.ts';
 import type { SpDriver } from '../sp/sp.ts';
+import type { TlsPeers } from '../transport/tls/peers.ts';
 import { AccessPart, sessionsPart } from './access.ts';
 import type { Addresses } from './addresses.ts';
 import { BridgesPart, bridgeValues } from './bridging.ts';
@@ -53,6 +54,7 @@ export interface Surroundings {
   readonly common: Common;
   readonly current: RunningConfig;
   readonly addresses: Addresses;
+  readonly tlsPeers: TlsPeers;
   readonly extensions: Extensions;
   readonly happenings: Happenings;
   /** null if no log lines are kept for display. */
@@ -95,7 +97,7 @@ export class PartList {
   constructor(around: Surroundings) {
     this.around = around;
     this.startedMono = around.common.clock.mono();
-    const { common, current, addresses, happenings, native } = around;
+    const { common, current, addresses, tlsPeers, happenings, native } = around;
     const broker = (): Engine => this.engine.broker;
     const access = (): AccessControl => this.access.control;
     const hooks = (): ProgramHooks | null => this.hooks;
@@ -148,15 +150,18 @@ export class PartList {
     this.bridges = new BridgesPart({ ...common, broker, taps, fetching, native, channelUser: this.sites });
     const ownFaults = () => [...this.bridges.faults(), ...faultOf('store', this.engine.storeProblem())];
     this.stalls = new StallsPart({ ...common, current, broker, bridges, ownFaults });
-    this.certificates = new CertificatesPart({ ...common, tree: () => current.loaded.tree, cwd: process.cwd() });
+    this.certificates = new CertificatesPart(
+      { ...common, tree: () => current.loaded.tree, cwd: process.cwd() },
+      tlsPeers,
+    );
     this.load = new LoadPart({
       ...common,
       times: () => loopTimes(common.turn),
       lateConnections: () => addresses.ports.late(),
       lateLogins: () => access().lateLogins,
     });
-    this.listeners = new Listeners({ ...common, addresses, broker, access });
-    this.proxies = new ProxiesPart({ ...common, addresses, broker, access });
+    this.listeners = new Listeners({ ...common, addresses, tlsPeers, broker, access });
+    this.proxies = new ProxiesPart({ ...common, addresses, tlsPeers, broker, access });
   }
 
   /** Takes no new input, and lets what is under way finish while all its receivers still listen. */
@@ -317,6 +322,8 @@ export class PartList {
       ready,
       faults,
       controlFolder,
+      tlsPeers: this.around.tlsPeers,
+      hasAccessHooks: this.hooks?.auth.decidesAccess === true,
       broker: this.engine.broker,
       access: this.access.control,
       accounts: this.accounts.service,

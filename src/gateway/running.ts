@@ -14,9 +14,8 @@ import type { Config, Loaded } from '../config/config.ts';
 import { same, valueAt } from '../config/keep.ts';
 import { unsetCommand } from '../config/locks.ts';
 import { outlivedWarnings } from '../config/overridden.ts';
-import { formatProblem, type Position, type Problem } from '../config/problem.ts';
+import { formatProblem, type Problem } from '../config/problem.ts';
 import { type Change, diffConfig } from '../config/reload.ts';
-import { ignoredText, keepsOldAccess } from '../config/resets.ts';
 import type { BlockNode } from '../config/text/node.ts';
 import type { ConfigChanges } from './features/changes/changes.ts';
 import type { ApplyOptions, ChangesParts } from './features/changes/trials.ts';
@@ -171,7 +170,8 @@ export class RunningConfig implements Editor {
       revert: async (caution) => (await this.loadChanges()).revert(caution),
       keptFile: () => this.keptFile,
       trialStatus: () => this.trialStatus(),
-      accessWarnings: () => this.loaded.warnings.filter(({ access }) => access).map(withoutPosition),
+      accessWarnings: () =>
+        this.loaded.warnings.filter(({ access }) => access).map(({ key, message }) => ({ key, message })),
     };
   }
 
@@ -206,7 +206,6 @@ export class RunningConfig implements Editor {
     const isDry: JsonObject = dryRun ? { dryRun } : {};
     if (!reread) return { ok: true, report: { restarts, warnings: effects.warnings, ...isDry } };
     const warnings = [...warningsOf(filesBefore, next, options).map(formatProblem), ...effects.warnings];
-    const ignored = next.loaded.warnings.filter(keepsOldAccess).map(({ at }) => nullAt(at));
     const report = {
       changed: diffConfig(before, next.loaded).map(nameOf),
       restarts,
@@ -216,7 +215,6 @@ export class RunningConfig implements Editor {
       clientsDropped: Math.max(effects.clientsDropped, effects.disconnects.size),
       needRestart: diffConfig(this.started, next.loaded).flatMap((change) => (change.restart ? nameOf(change) : [])),
       failed: (dryRun ? [] : lifecycle().pending()).map(({ part }) => part),
-      ...(ignored.length > 0 && { ignored }),
     };
     if (!dryRun) {
       for (const at of warnings) log('warn', 'CFG-WARNING', { at });
@@ -305,15 +303,6 @@ function warningsOf(before: Loaded, { loaded, files, lasting, set }: Revision, {
     return { at: { file: files.file ?? 'configuration', line: 0, column: 0 }, key, message };
   });
   return [...loaded.warnings, ...outlivedWarnings(before, files), ...unkept];
-}
-
-/** The status shows no positions, so it cannot speak of "this line". */
-function withoutPosition({ at, key, message, ignoredReset }: Problem): { key: string; message: string } {
-  return { key, message: ignoredReset === undefined ? message : ignoredText(nullAt(at), ignoredReset) };
-}
-
-function nullAt({ file, line }: Position): string {
-  return `the null at ${file}:${line}`;
 }
 
 function nameOf({ part, name }: Change): string {

@@ -93,7 +93,7 @@ function spListener(
 /** The listener of one configured MQTT address. `maxMessageBytes` bounds a WebSocket message before it is read. */
 export function mqttListener(
   config: ListenerConfig,
-  handlers: Pick<ListenerOptions, 'accept' | 'reject' | 'ports' | 'occupancy'>,
+  handlers: Pick<ListenerOptions, 'accept' | 'reject' | 'ports' | 'occupancy' | 'tlsPeers' | 'needsLogin'>,
   maxMessageBytes: number,
 ): Listener {
   // Address and TLS settings are passed per kind below; the limits apply to all.

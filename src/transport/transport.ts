@@ -11,6 +11,7 @@ import type { Server, TLSSocket, TlsOptions } from 'node:tls';
 import type { ByteSink } from '../base/bytes/writer.ts';
 import type { Pace } from '../base/flow/pace.ts';
 import type { Ports } from './ports.ts';
+import type { TlsPeers } from './tls/peers.ts';
 
 export type TransportKind = 'tcp' | 'tls' | 'ws' | 'wss' | 'unix' | 'memory';
 
@@ -227,6 +228,10 @@ export interface ListenerOptions {
   readonly isWanted?: (sent: Buffer, overtaken: boolean) => boolean;
   /** Where a change of the configuration may have reserved the address; absent: the listener binds it. */
   readonly ports?: Ports;
+  /** Takes the connections that a certificate or a pre-shared key has let in. */
+  readonly tlsPeers?: TlsPeers;
+  /** Whether peers must log in after the handshake. If not, a WebSocket listener guards against DNS rebinding. */
+  readonly needsLogin?: () => boolean;
   /** Called when a started listener can no longer be reached (its socket file is gone), and with null once it can. */
   readonly changed?: (problem: string | null) => void;
 }

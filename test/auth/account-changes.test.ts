@@ -114,13 +114,7 @@ it('a role with allowwildcardsubs false denies the wildcards that no earlier rol
   });
 });
 
-it('an ACL file beside a default that allows every delivery causes a warning', async () => {
-  const log = vi.fn();
-  await open({ aclFile: folder.put('acl', '') }, { log });
-  expect(log.mock.calls).toEqual([['warn', 'AUTH-WARNING', { text: expect.stringContaining('publishClientReceive') }]]);
-});
-
-it.each([true, false])('an ACL file limits deliveries only if the default denies them (allows: %s)', async (allows) => {
+it.each([true, false])('an ACL file limits deliveries whatever the default says (allows: %s)', async (allows) => {
   const book = JSON.parse(INITIAL);
   book.defaultACLAccess.publishClientReceive = allows;
   const log = vi.fn();
@@ -129,6 +123,6 @@ it.each([true, false])('an ACL file limits deliveries only if the default denies
     accountsFile: folder.put('own', JSON.stringify(book)),
   };
   const { access } = await open({ ...files, allowAnonymous: true }, { log });
-  expect(['listed', 'other'].map((topic) => access.authorizer.deliver(identity(null), topic))).toEqual([true, allows]);
-  expect(log).toHaveBeenCalledTimes(allows ? 1 : 0);
+  expect(['listed', 'other'].map((topic) => access.authorizer.deliver(identity(null), topic))).toEqual([true, false]);
+  expect(log).not.toHaveBeenCalled();
 });

@@ -30,7 +30,8 @@ describe('tidegate init', () => {
     const io = fakeIo();
     const env = { CENTRAL_USER: 'u', CENTRAL_PASSWORD: 'p' };
     expect(await check({ config: file }, io, { env, cwd: folder })).toBe(0);
-    expect(io.stderr.text()).toBe('');
+    // A draft with passwords for MQTT cannot know one for the console.
+    expect(io.stderr.text()).toMatch(/^(?:.*http_server\.users: .*ctl user set.*\n)?$/);
     expect(await check({ config: file }, fakeIo(), { env: {}, cwd: folder })).toBe(0);
   });
 

@@ -39,7 +39,7 @@ test('check writes nothing, binds nothing and connects to nothing', async () => 
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const at = `127.0.0.1:${(server.address() as AddressInfo).port}`;
   const conf = `persistence.path = "{dir}/data/a.db", record.topics = ["#"], metrics.bind = "${at}"
-    auth { dynamic_security {}, jwt.jwks_url = "http://${at}", ldap { url = "ldap://${at}", base_dn = "dc=x" } }
+    auth { dynamic_security {}, jwt { jwks_url = "http://${at}", audience = a }, ldap { url = "ldap://${at}", base_dn = "dc=x" } }
     proxy.p { bind = "127.0.0.1:0", default = u, access_log.file = "{dir}/a.log" }, upstreams.u.servers = [{ addr = "${at}" }]
     bridges.mqtt.b.server = "mqtt-tcp://${at}", site { name = a, bridge = b }, tracing.url = "http://${at}"`;
   const { code, text, files } = await run('check', conf);

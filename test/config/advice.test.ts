@@ -9,11 +9,9 @@ const NANOMQ = 'sqlite.mounted_file_path = db, listeners.tcp {}, auth.allow_anon
 const TLS = 'keyfile = k, certfile = c';
 const WEB = 'http_server { ip_addr = "0.0.0.0", username = a, password = b }';
 const ASKS = 'auth { allow_anonymous = true, http_auth.auth_req.url = "http://127.0.0.1:1" }';
-const SSL = `listeners.ssl { bind = "127.0.0.1:1", ${TLS}, cacertfile = a }`;
+const SSL = `${USERS}\nlisteners.ssl { bind = "127.0.0.1:1", ${TLS}, cacertfile = a }`;
 const BALANCED = `${USERS}\nlisteners.tcp { bind = "0.0.0.0:1", trusted_network = true, proxy_protocol = true }`;
 const BRIDGE = 'bridges.mqtt.b { server = "mqtt://127.0.0.1:1", forwards = [{ local_topic = "#", prefix = "site/" }] }';
-const NNG = `bridges.nng.pub.p { enable = true, pub_url = "tls+tcp://127.0.0.1:1"
-  forwards = [{ local_topic = a, nng_delimiter = "#" }], tls { ${TLS}, cacertfile = a, verify_peer = true } }`;
 
 /** A file, words of its warning, and the line that they ask for. */
 const ADVICE: readonly (readonly [text: string, words: string, line: string])[] = [
@@ -34,7 +32,6 @@ const ADVICE: readonly (readonly [text: string, words: string, line: string])[] 
     'listeners.ssl.verify_peer = true',
   ],
   [BALANCED, 'proxy_protocol_from', 'listeners.tcp.proxy_protocol_from = ["127.0.0.1"]'],
-  [NNG, 'set fail_if_no_peer_cert = true', 'bridges.nng.pub.p.tls.fail_if_no_peer_cert = true'],
   [`${BRIDGE}\nbridges.mqtt.b.drop_topics = [a]`, 'write "site/a"', 'bridges.mqtt.b.drop_topics = ["site/a"]'],
   [
     `${BRIDGE}\npersistence.path = db\nbridges.mqtt.b.max_send_queue_len = 1024`,
@@ -54,8 +51,10 @@ const ADVICE: readonly (readonly [text: string, words: string, line: string])[] 
     'scheme decides',
     'bridges.mqtt.b.ssl = null',
   ],
+  [`${USERS}\nhttp_server {}`, 'make the first user', 'http_server.users.a.password = b'],
+  ['auth.jwt.keyfile = k', 'set it to that claim', 'auth.jwt.audience = a'],
+  ['auth.jwt.keyfile = k', 'or to null', 'auth.jwt.audience = null'],
   ['log.to = [syslog]', 'console and file', 'log.to = [console]'],
-  ['auth.acl.rules = []', 'auth.no_match is allow', 'auth.no_match = deny'],
 ];
 
 function said(text: string): string[] {

@@ -359,7 +359,7 @@ describe('documents of bridges', () => {
   });
 
   test('keep a secret that reads ***', () => {
-    const tree = load('bridges.mqtt.up { server = "mqtt://h", password = old, ssl.key_password = key }').tree as {
+    const tree = load('bridges.mqtt.up { server = "mqtts://h", password = old, ssl.key_password = key }').tree as {
       bridges: { mqtt: { up: Record<string, never> } };
     };
     const now = tree.bridges.mqtt.up;

@@ -53,7 +53,7 @@ describe('check', () => {
     const conf = (
       list: string,
     ): string => `listeners.ssl { bind = "127.0.0.1:0", certfile = "${cert}", keyfile = "${key}"
-      cacertfile = "${authority.ca}", verify_peer = true, crlfile = "${list}" }`;
+      cacertfile = "${authority.ca}", verify_peer = true, fail_if_no_peer_cert = true, crlfile = "${list}" }`;
     const { code, err } = await run(conf(authority.listFor(-9, -5)));
     expect(code).toBe(0);
     expect(err).toMatch(/listeners\.ssl\.certfile: .* expires in 1 day, .*\(warning\)/);

@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { config, load, problems, warnings } from '../harness/config-files.ts';
 
 const CERT = 'keyfile = "k.pem", certfile = "c.pem"';
-const MUTUAL = 'verify_peer = true, cacertfile = "a.pem"';
+const MUTUAL = 'verify_peer = true, fail_if_no_peer_cert = true, cacertfile = "a.pem"';
 
 describe('listeners', () => {
   test('only configured ones exist, named and unnamed together, without disabled ones', () => {
@@ -30,7 +30,7 @@ describe('listeners', () => {
     const text = (more: string): string =>
       `listeners.tcp { bind = "0.0.0.0:1", proxy_protocol_certificate = username ${more} }`;
     expect(problems(text(''))).toEqual([expect.stringContaining('needs proxy_protocol = true')]);
-    expect(warnings(text(', proxy_protocol = true')).join()).toContain('may claim any certificate');
+    expect(problems(text(', proxy_protocol = true')).join()).toContain('forged certificate');
     const believed = text(', proxy_protocol = true, proxy_protocol_from = "10.0.0.1"');
     expect(warnings(believed).filter((line) => line.includes('certificate'))).toEqual([]);
     expect(config(believed).listeners).toMatchObject([{ proxyCertificate: true, identity: 'cn' }]);
@@ -65,7 +65,7 @@ describe('listeners', () => {
   test('ssl needs a key and a certificate, wss takes those of ssl', () => {
     expect(problems('listeners.ssl { bind = "127.0.0.1:1" }')).toHaveLength(2);
     const { listeners } = config(
-      `listeners { ssl { bind = "127.0.0.1:1", ${CERT}, verify_peer = true, cacertfile = "a.pem" }, wss { bind = "127.0.0.1:2" } }`,
+      `listeners { ssl { bind = "127.0.0.1:1", ${CERT}, ${MUTUAL} }, wss { bind = "127.0.0.1:2" } }`,
     );
     expect(listeners.map((l) => [l.name, l.tls?.keyfile, l.tls?.verifyPeer, l.path])).toEqual([
       ['ssl', 'k.pem', true, ''],
@@ -252,14 +252,16 @@ describe('auth', () => {
 
   test('rules that are off or that allow everything are reported', () => {
     expect(config('auth.acl { enable = false, rules = [ { permit = deny } ] }').auth.acl).toBeNull();
-    expect(warnings('auth.acl.rules = []')[0]).toContain('everything is allowed');
+    expect(problems('auth.acl.rules = []')[0]).toContain('all that no rule denies is allowed');
     expect(problems('auth.acl.rules = [ { permit = deny, ipaddr = "10.0.0.300" } ]')[0]).toContain(
       'ipaddr: an address or network expected',
     );
     expect(
       config('auth.acl.rules = [ { permit = deny, ipaddrs = ["#", "10.0.0.0/8", "fe80::/10"] } ]').auth.acl,
     ).toHaveLength(1);
-    expect(problems('auth.acl.rules = [ { permit = allow, and = [ { } ] } ]')[0]).toContain('a condition needs');
+    expect(problems('auth.no_match = deny, auth.acl.rules = [ { permit = allow, and = [ { } ] } ]')[0]).toContain(
+      'a condition needs',
+    );
   });
 
   test('requests of http_auth are accepted with their parameters', () => {
@@ -428,7 +430,7 @@ test('the password in a discovery URL is masked', () => {
 test.each([
   ['auth.jwt', 'auth.jwt { keyfile = k, AUDIENCE }'],
   ['http_server.jwt', 'http_server { auth_type = jwt, jwt { public.keyfile = k, AUDIENCE } }'],
-])('%s without an audience gets a warning about access', (block, text) => {
-  expect(load(text.replace('AUDIENCE', '')).warnings).toMatchObject([{ key: `${block}.audience`, access: true }]);
+])('%s without an audience warns that tokens which name one are refused', (block, text) => {
+  expect(load(text.replace('AUDIENCE', '')).warnings).toMatchObject([{ key: `${block}.audience` }]);
   expect(load(text.replace('AUDIENCE', 'audience = tidegate')).warnings).toEqual([]);
 });

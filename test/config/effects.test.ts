@@ -6,7 +6,7 @@ import { describe, expect, onTestFinished, test } from 'vitest';
 import { undeclaredKeys } from '../../scripts/check/keys.ts';
 import { willAdvice } from '../../src/bridge/mqtt/connect.ts';
 import type { Tree } from '../../src/config/config.ts';
-import { readNngPub } from '../../src/config/documents.ts';
+import { readMqttBridge, readNngPub } from '../../src/config/documents.ts';
 import { block, only, optional } from '../../src/config/schema/blocks.ts';
 import { flag } from '../../src/config/schema/keys.ts';
 import { ROOT } from '../../src/config/schema/schema.ts';
@@ -39,40 +39,41 @@ test('a key without effect that alone switches its block on comes with the advic
 describe('a listening NNG bridge', () => {
   const bridge = (tls: string): string => `bridges.nng.pub.p { enable = true, pub_url = "tls+tcp://127.0.0.1:9900"
     forwards = [{ local_topic = a }], tls { keyfile = k, certfile = c, ${tls} } }`;
-  const RIGHT = 'cacertfile, verify_peer = true and fail_if_no_peer_cert = true';
+  const RIGHT = 'cacertfile and verify_peer = true';
 
-  test('with the keys of a client gets the right ones named, as a matter of access', () => {
-    expect(load(bridge('ca = a, verify = true')).warnings).toMatchObject(
-      ['ca', 'verify'].map((key) => ({
-        key: `bridges.nng.pub.p.tls.${key}`,
-        message: expect.stringMatching(new RegExp(`no effect with mode = listen.*${RIGHT}`)),
-        access: true,
-      })),
+  test('with the keys of a client is refused, and gets the right ones named', () => {
+    expect(problems(bridge('ca = a, verify = true'))).toEqual(
+      ['ca', 'verify'].map((key) => expect.stringMatching(`tls.${key}: has no effect with mode = listen.*${RIGHT}`)),
     );
   });
 
-  test('is quiet only when a peer must show a certificate, or is not asked on purpose', () => {
-    expect(said(bridge('cacertfile = a'))).toEqual([expect.stringContaining('without verify_peer = true')]);
+  test('is accepted only when a peer must show a certificate, or is not asked on purpose', () => {
+    expect(problems(bridge('cacertfile = a'))).toEqual([expect.stringContaining('without verify_peer = true')]);
     expect(said(bridge('cacertfile = a, verify_peer = false'))).toEqual([]);
     expect(said(bridge('cacertfile = a, fail_if_no_peer_cert = true'))).toEqual([]);
-    expect(said(bridge('cacertfile = a, verify_peer = true'))).toEqual([expect.stringContaining('still gets in')]);
-    expect(said(bridge('cacertfile = a, verify_peer = true, fail_if_no_peer_cert = true'))).toEqual([]);
+    expect(said(bridge('cacertfile = a, verify_peer = true'))).toEqual([]);
   });
 
-  test('gets the same warning over REST, and none for its own document sent back', () => {
+  test('is refused over REST too, but not for its own document sent back', () => {
     const tls = { keyfile: 'k', certfile: 'c' };
     const document = { enable: true, pub_url: 'tls+tcp://127.0.0.1:9900', forwards: [{ local_topic: 'a' }], tls };
     const read = (given: Tree) => readNngPub('p', given, 'documented', null);
-    expect(read({ ...document, tls: { ...tls, verify: true } })).toMatchObject({
-      warnings: [expect.stringContaining(RIGHT)],
+    expect(read({ ...document, tls: { ...tls, ca: 'a' } })).toMatchObject({
+      problems: [{ message: expect.stringContaining(RIGHT) }],
     });
     const { tree } = read(document) as { tree: Tree };
     expect(read(tree)).toMatchObject({ warnings: [] });
   });
 });
 
+test('a bridge with ssl keys and a plain scheme is refused over REST too, but not for an empty block', () => {
+  const read = (ssl: Tree) => readMqttBridge('b', { server: 'mqtt-tcp://h:1', ssl }, null);
+  expect(read({ cacertfile: 'ca.pem' })).toMatchObject({ ok: false, problems: [{ pointer: expect.any(String) }] });
+  expect(read({})).toMatchObject({ ok: true });
+  expect(load('bridges.mqtt.b { server = "mqtt-tcp://h:1", ssl {} }').config.bridges.mqtt).toHaveLength(1);
+});
+
 test.each([
-  ['persistence { sync = ack }', 'persistence: has no effect without persistence.path or persistence.url (sync)'],
   ['sparkplug.host_id = a', 'sparkplug: has no effect without enable = true (host_id)'],
   ['broker.engine = aedes, mqtt.max_keepalive = 9', 'mqtt.max_keepalive: has no effect with broker.engine = aedes'],
   ['bridges.mqtt.b { server = "mqtt://h", proto_ver = 5, clean_start = false }', 'session_expiry_interval'],
@@ -89,8 +90,8 @@ test.each([
   ["a preset's value", 'bridges.mqtt.b { server = "mqtts://h", preset = rabbitmq, clientid = a }'],
   [
     'a key that wss takes from ssl',
-    'listeners { ssl { bind = "127.0.0.1:1", keyfile = k, certfile = c, cacertfile = a, verify_peer = true }\n' +
-      'wss { fail_if_no_peer_cert = true } }',
+    'listeners { ssl { bind = "127.0.0.1:1", keyfile = k, certfile = c, cacertfile = a, verify_peer = true\n' +
+      'fail_if_no_peer_cert = false }, wss { fail_if_no_peer_cert = true } }',
   ],
 ])('%s is not', (_, text) => {
   expect(said(text)).toEqual([]);
@@ -115,7 +116,8 @@ test.skipIf(!hasOpenssl())('cacertfile is not questioned where it completes the 
   onTestFinished(() => void [root, middle].map((one) => one.remove()));
   const leaf = middle.issue({ name: 'localhost' });
   const count = (cert: string, ca: string): number =>
-    said(`listeners.ssl { bind = "127.0.0.1:1", keyfile = k, certfile = "${cert}", cacertfile = "${ca}" }`).length;
+    said(`auth.password.a = b
+      listeners.ssl { bind = "127.0.0.1:1", keyfile = k, certfile = "${cert}", cacertfile = "${ca}" }`).length;
   expect([middle.ca, root.together(middle), root.ca].map((ca) => count(leaf.cert, ca))).toEqual([0, 0, 1]);
   expect(count(middle.chain(leaf).cert, middle.ca)).toBe(1);
 });
@@ -134,7 +136,9 @@ test.each(readdirSync(EXAMPLES, { recursive: true, encoding: 'utf8' }).filter((n
   '%s has no warning, nor has its printed form',
   (name) => {
     const loaded = load(readFileSync(path.join(EXAMPLES, name)), { ext: path.extname(name).slice(1) });
-    expect(loaded.warnings).toEqual([]);
+    // The site's install.sh makes the console's first user.
+    const expected = name === 'site/tidegate.toml' ? ['http_server.users'] : [];
+    expect(loaded.warnings.map(({ key }) => key)).toEqual(expected);
     const printed = JSON.stringify(withUnits(ROOT, loaded.tree, true));
     expect(said(printed).filter((line) => line.includes('no effect'))).toEqual([]);
   },

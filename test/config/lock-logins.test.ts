@@ -313,12 +313,12 @@ const LDAP_ROWS: readonly Row[] = [
 const PEM = `{ keyfile = ${file('key')}, certfile = ${file('cert')}, cacertfile = ${file('own')} }`;
 const DEMANDING = `${PEM} { verify_peer = on, fail_if_no_peer_cert = on }`;
 const SSL = 'listeners.ssl.bind = "127.0.0.1:0"';
+const SECURE_BRIDGE = `${BRIDGE}, ${REP}.rep_url = "tls+tcp://127.0.0.1:0"`;
 const TLS_ROWS: readonly Row[] = [
-  [`${REP}.rep_url`, `${BRIDGE}, ${REP}.tls ${DEMANDING}`, ['"tls+tcp://127.0.0.1:0"', '"tcp://127.0.0.1:0"']],
   ...Object.entries({
     'listeners.ssl': SSL,
     'proxy.x.tls': `listeners {}, ${PROXY}`,
-    [`${REP}.tls`]: `${BRIDGE}, ${REP}.rep_url = "tls+tcp://127.0.0.1:0"`,
+    [`${REP}.tls`]: SECURE_BRIDGE,
     'http_server.tls': WEB,
   }).flatMap(([block, server]): Row[] => {
     const plain = `${server}, ${block} ${PEM}`;

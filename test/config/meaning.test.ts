@@ -25,10 +25,6 @@ test('a listener set to null opens no default listener', () => {
   expect(listeners.map(({ name }) => name)).toEqual(['tcp.a']);
 });
 
-test('no_match = deny without any rules is reported', () => {
-  expect(warnings('auth.no_match = deny').join()).toContain('auth.no_match');
-});
-
 test('a switch kept for a bridge that has since left the main file does not prevent the start', () => {
   const files = { 'tidegate.d/50-console.conf': 'bridges.mqtt.x.enable = false\nbridges.nng.pub.y.enable = true' };
   expect(warnings('', { files }).map((text) => /bridges[\w.]+/.exec(text)?.[0])).toEqual([

@@ -11,7 +11,7 @@ import { DEFAULTS, Sink } from '../../src/config/sink.ts';
 import type { BlockNode } from '../../src/config/text/node.ts';
 import { writeHocon, writeToml } from '../../src/config/text/write.ts';
 import type { Tree, TreeValue } from '../../src/config/tree.ts';
-import { config, load, warnings } from '../harness/config-files.ts';
+import { load, problems, warnings } from '../harness/config-files.ts';
 
 /** A table with free names. 0 in its path is the first entry of a list. */
 interface Table {
@@ -87,19 +87,16 @@ describe.each(['toml', 'hocon'] as const)('in %s', (dialect) => {
 describe('below auth.password', () => {
   const TEXT = '[auth.password]\nann = "pw"\nallow_anonymous = false\nacl_file = "acl"\n';
 
-  test('a key of auth makes no user, and its line and table are named', () => {
-    const loaded = load(TEXT, { ext: 'toml' });
-    expect(loaded.config.auth.users).toEqual([{ username: 'ann', password: 'pw' }]);
-    const message = expect.stringMatching(/makes no user; it belongs directly below \[auth\]$/);
-    expect(loaded.warnings).toMatchObject([
-      { at: { line: 3 }, key: 'auth.password.allow_anonymous', message, access: true },
-      { at: { line: 4 }, key: 'auth.password.acl_file', message, access: true },
+  test('a key of auth is an error that names its line and table', () => {
+    expect(problems(TEXT, { ext: 'toml' })).toEqual([
+      expect.stringMatching(/^3:\d+ auth\.password\.allow_anonymous: .*it belongs directly below \[auth\]$/),
+      expect.stringMatching(/^4:\d+ auth\.password\.acl_file: /),
     ]);
   });
 
-  test('it makes none from the environment either, and does not open anonymous access', () => {
-    const { auth } = config('', { env: { TIDEGATE__auth__password__allow_anonymous: 'false' } });
-    expect(auth).toMatchObject({ users: [], allowAnonymous: false });
+  test('it is one in the environment too', () => {
+    const env = { TIDEGATE__auth__password__allow_anonymous: 'false' };
+    expect(problems('', { env })).toEqual([expect.stringContaining('would be taken as a user')]);
   });
 
   test('other names stay users without a warning', () => {

@@ -51,7 +51,7 @@ describe('proxy', () => {
     expect(doubts('0.0.0.0:1', 'proxy_protocol = true')[0]).toContain('anyone who can connect may claim any address');
     expect(doubts('127.0.0.1:1', 'proxy_protocol = true')).toEqual([]);
     expect(doubts('0.0.0.0:1', 'proxy_protocol = true, proxy_protocol_from = [ "10.0.0.1" ]')).toEqual([]);
-    expect(doubts('127.0.0.1:1', 'proxy_protocol_from = [ "10.0.0.1" ]')[0]).toContain('has no effect');
+    expect(() => doubts('127.0.0.1:1', 'proxy_protocol_from = [ "10.0.0.1" ]')).toThrow('has no effect');
   });
 
   test('binds to one address or several, each claimed once', () => {

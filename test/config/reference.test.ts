@@ -102,7 +102,9 @@ describe('files in etc', () => {
   for (const name of examples.filter((one) => /\.(conf|toml)$/.test(one))) {
     test(`examples/${name} is valid and needs no warning`, () => {
       const ext = name.endsWith('.toml') ? 'toml' : 'conf';
-      expect(warnings(readFileSync(new URL(`examples/${name}`, etc), 'utf8'), { ext })).toEqual([]);
+      // The site's installer gives its console a user.
+      const set = name.startsWith('site/') ? ['http_server.users.admin.password=long-enough'] : [];
+      expect(warnings(readFileSync(new URL(`examples/${name}`, etc), 'utf8'), { ext, set })).toEqual([]);
     });
   }
 });

@@ -81,7 +81,7 @@ test.each(['[log]\nlevel = "info"', 'plugins = []\n[[auth.acl.rules]]'])(
 test('a reload names a user who is deleted from the file, but has a kept password', async () => {
   const site = new Site();
   onTestFinished(() => site.remove());
-  const conf = 'listeners.tcp.bind = "127.0.0.1:0", http_server.port = 0';
+  const conf = 'listeners.tcp.bind = "127.0.0.1:0", http_server { port = 0, auth_type = no_auth }';
   await site.start(`${conf}, auth.password.ann = a`);
   await site.call('POST', '/config?keep=true', { values: { 'auth.password.ann': 'b' } });
   expect(JSON.stringify(await site.reload(conf))).toMatch(/still sets it.*ctl unset auth.password.ann/);

@@ -4,7 +4,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { loadWithSource } from '../../src/config/load.ts';
-import { keepsOldAccess } from '../../src/config/resets.ts';
 import { type Node, nodeAt } from '../../src/config/text/node.ts';
 import { config, load, problems, warnings } from '../harness/config-files.ts';
 import { tempFolder } from '../harness/folders.ts';
@@ -126,13 +125,23 @@ describe('a null before a block', () => {
     expect(names(text)).toEqual(['new']);
   });
 
-  test('is ignored, with a warning, only where the configuration would not start otherwise', () => {
-    const main = `${OLD}bridges.mqtt.up { server = "mqtt-tcp://127.0.0.1:1" }`;
-    const files = { 'tidegate.d/a.conf': `${RESET}\nbridges.mqtt.up = null\nbridges.mqtt.up.clientid = c` };
-    expect(names(main, { files })).toEqual(['new']);
-    expect(config(main, { files }).bridges.mqtt).toMatchObject([{ name: 'up', clientId: 'c' }]);
-    expect(warnings(main, { files })[0]).toMatch(/^3:19 bridges.mqtt.up.server: .*this line is ignored/);
-    expect(problems(OLD, { files })).toEqual([expect.stringContaining('bridges.mqtt.up.server')]);
+  test.each([
+    ['auth = null, auth { password.new = y, jwt.issuer = i }', 'auth.jwt', 'auth'],
+    ['auth.jwt = null, auth.jwt.issuer = i', 'auth.jwt', 'auth.jwt'],
+    ['listeners = null, listeners.ssl.bind = "127.0.0.1:1"', 'listeners.ssl.keyfile', 'listeners'],
+    [
+      'http_server.users = null, http_server.users.a.role = viewer',
+      'http_server.users.a.password',
+      'http_server.users',
+    ],
+    ['bridges.mqtt.up = null, bridges.mqtt.up.keepalive = 9', 'bridges.mqtt.up.server', 'bridges.mqtt.up'],
+  ])('that is incomplete is an error, which names the null: %s', (text, key, reset) => {
+    const main = `auth { password.old = x, jwt.secret = "${'s'.repeat(32)}" }
+      listeners.ssl { bind = "127.0.0.1:1", keyfile = k, certfile = c }, http_server.users.a.password = long-enough-1
+      bridges.mqtt.up.server = "mqtt-tcp://127.0.0.1:3"`;
+    const [first] = problems(main, { files: { 'tidegate.d/a.conf': text } });
+    expect(first).toContain(` ${key}: `);
+    expect(first).toContain(`; ${reset} = null has discarded the earlier keys`);
   });
 
   const UP = 'bridges.mqtt.up.server = "mqtt-tcp://127.0.0.1:1"';
@@ -140,10 +149,7 @@ describe('a null before a block', () => {
     ['', 'up = null, up.enable = false', null, []],
     ['', 'up = null, up.enable = false', true, []],
     [UP, 'up = null', true, []],
-    [UP, 'up = null, up.enable = false', null, [false]],
-    [UP, 'up = null, up.enable = false', true, [true]],
-    [UP, 'up = null, up.enable = true', false, [false]],
-    [UP, 'up = null, up.keepalive = 9', false, [false]],
+    [UP, 'up = null, up.enable = false', null, []],
   ])('removes users beside %j, %j and a kept switch of %s', (main, text, kept, enabled) => {
     const files = {
       'tidegate.d/10.conf': `${RESET}\nbridges.mqtt { ${text} }`,
@@ -151,89 +157,6 @@ describe('a null before a block', () => {
     };
     expect(names(OLD + main, { files })).toEqual(['new']);
     expect(config(OLD + main, { files }).bridges.mqtt.map(({ enable }) => enable)).toEqual(enabled);
-  });
-
-  test.each(['enable = false', 'enable = true', 'enable = false, keepalive = 9'])(
-    'is not called ignored if it has removed a bridge of which %s is kept',
-    (kept) => {
-      const files = {
-        'tidegate.d/10.conf': 'bridges.mqtt.up = null',
-        'tidegate.d/50-console.conf': `bridges.mqtt.up { ${kept} }`,
-      };
-      const { config, warnings } = load(UP, { files });
-      expect(config.bridges.mqtt).toEqual([]);
-      expect(warnings.filter(({ message }) => message.includes('this line is ignored'))).toEqual([]);
-    },
-  );
-
-  test('lets a configuration start with more of these than are tried one by one', () => {
-    const keys = Array.from({ length: 101 }, (_, i) => `bridges.mqtt.b${i}`);
-    const main = keys.map((key) => `${key}.server = "mqtt-tcp://127.0.0.1:1"`).join('\n');
-    const files = { 'tidegate.d/a.conf': keys.map((key) => `${key} = null, ${key}.keepalive = 9`).join('\n') };
-    expect(warnings(main, { files }).filter((line) => line.includes('this line is ignored'))).toHaveLength(101);
-  });
-
-  test('reads a large configuration only a few times, and still ignores just the nulls that would stop it', () => {
-    const keys = Array.from({ length: 300 }, (_, i) => `bridges.mqtt.b${i}`);
-    const rules = JSON.stringify(Array.from({ length: 5 }, (_, i) => ({ local_topic: `t${i}` })));
-    const main = keys.map((key) => `${key} { server = "mqtt-tcp://127.0.0.1:1", forwards = ${rules} }`).join('\n');
-    const resets = keys.map((key, i) => `${key} = null, ${key}.${i % 3 ? 'keepalive = 9' : 'server = "mqtt-tcp://h"'}`);
-    const cwd = tempFolder({ 'c.conf': OLD + main, 'tidegate.d/a.conf': [...resets, RESET].join('\n') });
-    // Each reading looks the variable up once.
-    let readings = 0;
-    const env = {
-      get TIDEGATE__mqtt__max_qos(): string {
-        readings++;
-        return '1';
-      },
-    };
-    loadWithSource({ text: { text: '', dialect: 'hocon' }, env });
-    const lookups = readings;
-    const { config, warnings } = loadWithSource({ file: 'c.conf', env, cwd }).loaded;
-    expect(readings / lookups).toBeLessThan(25);
-    expect(config.auth.users.map(({ username }) => username)).toEqual(['new']);
-    const ignored = warnings.filter(({ ignoredReset }) => ignoredReset);
-    expect(ignored.map(({ key, at }) => `${at.line} ${key}`)).toEqual(
-      keys.flatMap((key, i) => (i % 3 ? `${i + 1} ${key}.server` : [])),
-    );
-    expect(ignored.filter(keepsOldAccess)).toEqual([]);
-  });
-});
-
-describe('an ignored null', () => {
-  const MAIN = `auth { password.old = x, jwt.secret = "${'s'.repeat(32)}" }
-    listeners { ssl { bind = "127.0.0.1:1", keyfile = k, certfile = c }, ws {} }
-    http_server { users.a.password = long-enough-1, users.b.password = long-enough-2 }
-    webhook { url = "http://127.0.0.1:1", events = [{ event = on_client_connack }] }
-    bridges.mqtt.up { server = "mqtt-tcp://127.0.0.1:3", username = u, password = p }
-    bridges.nng.pub.p { enable = true, pub_url = "ipc:///p", forwards = [{ local_topic = a }] }
-    bridges.nng.sub.d { enable = true, mode = dial, sub_url = "tcp://127.0.0.1:4", subscription = [{ remote_topic = a }] }
-    bridges.nng.rep.r { enable = true, rep_url = "ipc:///r", topics = [a], publish = true }\n`;
-  const SSL = 'listeners.ssl.bind = "127.0.0.1:1"';
-
-  test.each([
-    ['auth = null, auth { password.new = y, jwt.issuer = i }', ['auth.password.old', 'auth.jwt.secret']],
-    ['auth.jwt = null, auth.jwt.issuer = i', ['auth.jwt.secret']],
-    ['auth.password = null, auth.password.new = ${auth.password.old}', ['auth.password.new']],
-    [`listeners = null, ${SSL}`, ['listeners.ws']],
-    [
-      'http_server.users = null, http_server.users.a.role = viewer',
-      ['http_server.users.a.password', 'http_server.users.b'],
-    ],
-    ['bridges.nng.rep.r = null, bridges.nng.rep.r.topics = [a]', ['bridges.nng.rep.r.publish']],
-    ['bridges = null, bridges.mqtt.up.keepalive = 9', ['bridges.nng.pub.p', 'bridges.nng.rep.r']],
-    // Those that look the same, and let in the same people either way.
-    ['bridges.mqtt.up = null, bridges.mqtt.up.keepalive = 9', []],
-    ['bridges.nng.pub.p = null, bridges.nng.pub.p.forwards = [{ local_topic = b }]', []],
-    ['bridges.nng.sub.d = null, bridges.nng.sub.d.subscription = [{ remote_topic = b }]', []],
-    ['webhook = null, webhook.pool_size = 2', []],
-    [`listeners.ssl = null, ${SSL}`, []],
-    [`listeners = null, ${SSL}, listeners.ws {}`, []],
-    [`listeners = null, ${SSL}`, [], 'listeners.ws.enable = false'],
-  ])('in %j leaves these keys to decide who gets in: %j', (text, keys, more = '') => {
-    const found = load(MAIN + more, { files: { 'tidegate.d/a.conf': text } }).warnings;
-    expect(found.flatMap(({ ignoredReset }) => (ignoredReset ? [ignoredReset.accessKeys] : []))).toEqual([keys]);
-    expect(found.some(keepsOldAccess), 'check fails').toBe(keys.length > 0);
   });
 });
 
@@ -243,7 +166,7 @@ describe('a null that removes more than users', () => {
     http_server { port = 6, username = a, password = long-enough-1, users.b.password = long-enough-2 }
     bridges.mqtt.up { server = "mqtt-tcp://127.0.0.1:3", keepalive = 9, forwards = [{ local_topic = a }] }`;
   const AUTH = 'auth = null\nauth.password.b = y\n';
-  const BRIDGE = 'bridges.mqtt.up = null\nbridges.mqtt.up.server = "mqtt-tcp://127.0.0.1:4"\n';
+  const BRIDGE = 'bridges.mqtt.up = null\nbridges.mqtt.up.server = "mqtts://127.0.0.1:4"\n';
   const removed = (text: string, name = 'x'): string[] =>
     warnings(MAIN, { files: { [`tidegate.d/${name}.conf`]: text } }).flatMap(
       (line) => /which removes (.*);/.exec(line)?.[1] ?? [],
@@ -265,7 +188,7 @@ describe('a null that removes more than users', () => {
     ['auth.password = null\nauth.password {}', ['auth.password.a']],
     ['bridges.mqtt = null\nbridges.mqtt.new.server = "mqtt-tcp://127.0.0.1:4"', ['bridges.mqtt.up']],
     ['bridges = null\nbridges.mqtt.new.server = "mqtt-tcp://127.0.0.1:4"', ['bridges.mqtt.up']],
-    ['persistence = null\npersistence.max_size = 100MB', ['persistence.path']],
+    ['persistence = null\npersistence.enable = false', ['persistence.path']],
   ])('in %j is said to remove %j', (text, keys) => {
     expect(removed(text)).toEqual(keys);
   });
@@ -335,8 +258,10 @@ describe('a list of rules in a later file', () => {
     ['auth { acl { ', 'rules', ' } }'],
   ])('written as %j %s', (open, key, close) => {
     const NEW = '{ permit = allow, topics = [new] }';
-    const OLD = 'auth.acl.rules = [{ permit = allow, topics = [old] }]\nrules.r { from = a, to = b }';
-    const TOML = '[[auth.acl.rules]]\npermit = "allow"\ntopics = ["old"]\n[rules.r]\nfrom = "a"\nto = "b"';
+    const OLD =
+      'auth.acl.rules = [{ permit = allow, topics = [old] }], auth.no_match = deny\nrules.r { from = a, to = b }';
+    const TOML =
+      'auth.no_match = "deny"\n[[auth.acl.rules]]\npermit = "allow"\ntopics = ["old"]\n[rules.r]\nfrom = "a"\nto = "b"';
     test.each<[string, (text: string) => ReturnType<typeof load>]>([
       ['in a drop-in', (text) => load(OLD, { files: { 'tidegate.d/x.conf': text } })],
       ['over TOML', (text) => load(TOML, { ext: 'toml', files: { 'tidegate.d/x.conf': text } })],

@@ -13,13 +13,7 @@ function warnings(env: Record<string, string>, text = ''): string[] {
 }
 
 test.for([
-  ['TIDEGATE_AUTH__ALLOW_ANONYMOUS', 'TIDEGATE__auth__allow_anonymous'],
-  ['TIDEGATE_ALLOW_ANONYMOUS', 'TIDEGATE__auth__allow_anonymous'],
   ['TIDEGATE_ALLOW_ANONYMUS', 'TIDEGATE__auth__allow_anonymous'],
-  ['tidegate__auth__allow_anonymous', 'TIDEGATE__auth__allow_anonymous'],
-  ['TIDEGATE_AUTH_PASSWORD_FILE', 'TIDEGATE__auth__password_file'],
-  ['TIDEGATE_AUTH__PASSWORD__ANN', 'TIDEGATE__auth__password__ann'],
-  ['TIDEGATE_HTTP_SERVER_PASSWORD_FILE', 'TIDEGATE__http_server__password_FILE'],
   ['TIDEGATE_LOG_LEVEL', 'TIDEGATE__log__level'],
   ['TIDEGATE_LISTENERS_TCP_BIND', 'TIDEGATE__listeners__tcp__bind'],
   ['TIDEGATE_BRIDGES_MQTT_MY_HUB_SSL_KEY_PASSWORD', 'TIDEGATE__bridges__mqtt__my_hub__ssl__key_password'],
@@ -29,13 +23,25 @@ test.for([
   expect(warnings({ [name]: 'secret' })).toEqual([`environment ${name}: has no effect: did you mean ${meant}?`]);
 });
 
+test.for([
+  ['TIDEGATE_AUTH__ALLOW_ANONYMOUS', 'TIDEGATE__auth__allow_anonymous'],
+  ['TIDEGATE_ALLOW_ANONYMOUS', 'TIDEGATE__auth__allow_anonymous'],
+  ['tidegate__auth__allow_anonymous', 'TIDEGATE__auth__allow_anonymous'],
+  ['TIDEGATE_AUTH_PASSWORD_FILE', 'TIDEGATE__auth__password_file'],
+  ['TIDEGATE_AUTH__PASSWORD__ANN', 'TIDEGATE__auth__password__ann'],
+  ['TIDEGATE_HTTP_SERVER_PASSWORD_FILE', 'TIDEGATE__http_server__password_FILE'],
+])('%s spells %s, which guards, so it is an error', ([name, meant]) => {
+  const error = new RegExp(`environment ${name}: has no effect: did you mean ${meant}\\?$`);
+  expect(() => warnings({ [name]: 'secret' })).toThrow(error);
+});
+
 test('a name that resembles no key gets the general form', () => {
   for (const name of ['TIDEGATE_PORT', 'TIDEGATE_COLOUR', `TIDEGATE_BRIDGES_MQTT${'_X'.repeat(500)}`])
     expect(warnings({ [name]: '1883' })).toEqual([expect.stringContaining('TIDEGATE__section__key')]);
 });
 
 test('a warning counts among those about access if the variable was meant to keep somebody out', () => {
-  const env = { TIDEGATE_ALLOW_ANONYMOUS: 'false', TIDEGATE_LOG_LEVEL: 'info', TIDEGATE_PASSWORD: 'x' };
+  const env = { TIDEGATE_ALLOW_ANONYMUS: 'false', TIDEGATE_LOG_LEVEL: 'info', TIDEGATE_PASSWORD: 'x' };
   const all = loadConfig({ text: { text: '', dialect: 'hocon' }, env }).warnings;
   expect(all.map(({ access }) => access === true)).toEqual([true, false, true]);
 });

@@ -23,7 +23,7 @@ test('users follow the primary user in file order; disabled ones are omitted', (
   const http = load(
     'username = a, password = p, users { c { password = pc, role = operator }, b { password = pb }, d { password = pd, enable = false } }',
   ).config.httpServer;
-  expect(http?.users).toEqual([
+  expect(http?.users).toMatchObject([
     { username: 'a', password: 'p', role: 'admin' },
     { username: 'c', password: 'pc', role: 'operator' },
     { username: 'b', password: 'pb', role: 'viewer' },

@@ -12,7 +12,7 @@ import { tempFolder } from '../harness/folders.ts';
 import { HEAD } from '../harness/nng-gateway.ts';
 
 const CONF = `${HEAD}
-http_server { port = 0 }
+http_server { port = 0, auth_type = no_auth }
 auth.no_match = allow
 auth.acl.rules = [ { permit = deny, username = "#", action = publish, topics = [ "result/secret" ] } ]
 `;

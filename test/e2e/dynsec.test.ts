@@ -293,7 +293,14 @@ describe.skipIf(missing)('permissions beside those in mosquitto (needs mosquitto
         `plugin ${PLUGIN}`,
         'plugin_opt_config_file {dir}/ds',
       ];
-      const theirs = await Mosquitto.start(withAcl ? [...lines, 'acl_file {dir}/acl'] : lines, files);
+      // Beside an ACL file, our default access grants no topic that the file withholds.
+      const confined = { ...defaultACLAccess, publishClientSend: false, publishClientReceive: false };
+      const theirs = await (withAcl
+        ? Mosquitto.start([...lines, 'acl_file {dir}/acl'], {
+            ...files,
+            ds: JSON.stringify({ ...BOOK, defaultACLAccess: confined }),
+          })
+        : Mosquitto.start(lines, files));
       onTestFinished(() => theirs.stop());
       const folder = new Folder();
       onTestFinished(() => folder.done());

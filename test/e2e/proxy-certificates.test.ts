@@ -27,7 +27,8 @@ async function proxy(authority: Authority, body: string, pool = 'local'): Promis
   const port = await freePort();
   const own = authority.issue({ name: 'proxy.test', alt: ['DNS:proxy.test'] });
   const made = await testGateway(`${BASE}proxy.p { bind = "127.0.0.1:${port}", default = ${pool}, reject = connack
-  tls { keyfile = "${own.key}", certfile = "${own.cert}", cacertfile = "${authority.ca}", verify_peer = true, alpn = [ mqtt ] }
+  tls { keyfile = "${own.key}", certfile = "${own.cert}", cacertfile = "${authority.ca}", verify_peer = true, alpn = [ mqtt ]
+    fail_if_no_peer_cert = false }
   ${body} }`);
   undo.push(() => made.stop());
   const join = async (pair: KeyPair | null, clientId = 'mine'): Promise<MqttClient> => {

@@ -44,7 +44,8 @@ describe.skipIf(!hasOpenssl())('certificates of a configuration', () => {
   describe('include a revocation list', () => {
     const key = 'listeners.ssl.crlfile';
     const withList = (file: string, verifies = true): string =>
-      ssl(`, cacertfile = "${authority.ca}", verify_peer = ${verifies}, crlfile = ${JSON.stringify(file)}`);
+      ssl(`, cacertfile = "${authority.ca}", verify_peer = ${verifies}, fail_if_no_peer_cert = ${verifies}
+        crlfile = ${JSON.stringify(file)}`);
     const listOf = (conf: string) => certificatesOf(tree(conf), '/', Date.now()).find((one) => one.key === key);
     const daysOf = (...files: string[]): number[] => {
       const view = listOf(withList(authority.lists(...files)));
@@ -64,10 +65,10 @@ describe.skipIf(!hasOpenssl())('certificates of a configuration', () => {
       other.remove();
     });
 
-    it('also as pasted text, but not where no client is asked for a certificate', () => {
+    it('also as pasted text, and only where clients are asked for a certificate', () => {
       const list = authority.listFor(-9, -5);
       expect(listOf(withList(readFileSync(list, 'utf8')))?.validTo).toBeLessThan(Date.now());
-      expect(listOf(withList(list, false))).toBeUndefined();
+      expect(() => tree(withList(list, false))).toThrow('crlfile: has no effect');
       expect(listOf(withList(authority.ca))?.error).toContain('revocation list');
     });
 

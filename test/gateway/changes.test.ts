@@ -153,7 +153,7 @@ test('a commit that fails is undone by a change back to the previous configurati
 
 test('a dry run names what would restart and who would be disconnected, and changes nothing', async () => {
   const [port, added] = [await freePort(), await freePort()];
-  const base = `persistence.enable = false\nhttp_server.port = 0\n${tcp(port)}`;
+  const base = `persistence.enable = false\nhttp_server { port = 0, auth_type = no_auth }\n${tcp(port)}`;
   const site = await given(`${base}auth.password { ann = pw-ann, bob = pw-bob }\n${pub('inproc://a')}`);
   const [ann, bob] = [site.wire(), site.wire()];
   await Promise.all([ann.connect('a', 'ann'), bob.connect('b', 'bob')]);

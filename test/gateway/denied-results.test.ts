@@ -8,7 +8,7 @@ import { fakeIo } from '../harness/io.ts';
 import { HEAD } from '../harness/nng-gateway.ts';
 
 const CONF = `${HEAD}
-http_server { port = 0 }
+http_server { port = 0, auth_type = no_auth }
 auth.no_match = allow
 auth.acl.rules = [ { permit = deny, username = "#", action = publish, topics = [ "result/#", "valve/#" ] } ]
 bridges.nng.req.w { enable = true, req_url = "tcp://127.0.0.1:0", work = [ { local_topic = "job/#", result_topic = "result/{1}" } ] }

@@ -127,7 +127,7 @@ test('on_corrupt = stop ends the start and leaves the damaged database where it 
 test('explain checks a connected client by its identity and an absent one by the query', async () => {
   gateway = await testGateway(
     `${TCP}auth { allow_anonymous = true, no_match = deny, acl { rules = [ { permit = allow, username = u, topics = ["a/#"] } ] } }
-     http_server { port = 0 }`,
+     http_server { port = 0, auth_type = no_auth }`,
   );
   const named = await mqtt.connectAsync(`mqtt://127.0.0.1:${gateway.port}`, {
     reconnectPeriod: 0,

@@ -7,7 +7,8 @@ import { keptDigest } from '../../src/config/kept-digest.ts';
 import type { Problem } from '../../src/config/problem.ts';
 import { Site } from './site.ts';
 
-const BASE = 'listeners.tcp.bind = "127.0.0.1:0", http_server.port = 0, auth.allow_anonymous = false\n';
+const BASE =
+  'listeners.tcp.bind = "127.0.0.1:0", http_server { port = 0, auth_type = no_auth }, auth.allow_anonymous = false\n';
 
 async function given(conf: string) {
   const site = new Site();
@@ -109,29 +110,7 @@ test('switching on one of several removed bridges is refused with the true cause
   expect(JSON.stringify(answer)).toContain('a kept change has removed this block');
 });
 
-test('no change of one key makes an ignored null count', async () => {
-  const { site, change, shown } =
-    await given(`bridges.mqtt.up { enable = false, keepalive = 9, server = "mqtt-tcp://127.0.0.1:1" }
-    bridges.mqtt.up.forwards = [{ local_topic = a }]
-    bridges.mqtt { up = null, up.enable = true }`);
-  const server = 'mqtt-tcp://127.0.0.1:2';
-  for (const [route, body] of [
-    ['/config', { values: { 'bridges.mqtt.up.server': server } }],
-    ['/config?keep=true', { values: { 'bridges.mqtt.up.server': server } }],
-    ['/config/patch', { patch: { bridges: { mqtt: { up: { server } } } } }],
-  ] as const)
-    expect(JSON.stringify(await site.call('POST', route, body))).toContain(':4: the ignored null would now remove');
-  const other = { values: { 'bridges.mqtt.up.keepalive': 20 } };
-  expect(await site.call('POST', '/config?keep=true', other)).toMatchObject({ status: 200 });
-  for (const enable of [false, true]) {
-    const values = { 'bridges.mqtt.up.enable': enable };
-    expect(await site.call('POST', '/config?keep=true', { values })).toMatchObject({ status: 200 });
-  }
-  expect((await shown()).bridges.mqtt.up.forwards).toHaveLength(1);
-  await change({ patch: { bridges: { mqtt: { up: null } } } });
-});
-
-test('no change of one key makes a null be ignored, and its users come back', async () => {
+test('a key that leaves the block after a null incomplete is refused, and brings no users back', async () => {
   const { site, shown } = await given(`auth { password.old = pw, jwt.secret = ${'s'.repeat(40)} }`);
   mkdirSync(`${site.folder}/tidegate.d`, { recursive: true });
   site.write('tidegate.d/10.conf', 'auth = null\nauth.password.new = pw');

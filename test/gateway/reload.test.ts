@@ -46,8 +46,8 @@ test('clients of a removed listener stay if it had no users or rights of its own
 
 test('a reload logs and reports the warnings of the new file', async () => {
   const { reload, messages } = await start('');
-  expect(await reload('auth.aclfile = acl')).toMatchObject({
-    report: { warnings: [expect.stringContaining('acl_file')] },
+  expect(await reload('mqtt.maxqos = 1')).toMatchObject({
+    report: { warnings: [expect.stringContaining('max_qos')] },
   });
   expect(messages.map(({ id }) => id)).toContain('CFG-WARNING');
 });

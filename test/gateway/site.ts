@@ -4,6 +4,7 @@ import path from 'node:path';
 import type { Caution, ChangeResult } from '../../src/admin/admin.ts';
 import { type Clock, systemClock } from '../../src/base/clock.ts';
 import type { Fields } from '../../src/base/log/log.ts';
+import type { Loaded } from '../../src/config/config.ts';
 import { loadConfig } from '../../src/config/load.ts';
 import { Gateway } from '../../src/gateway/gateway.ts';
 import { TestClient } from '../harness/client.ts';
@@ -25,6 +26,11 @@ export class Site {
     return this.running;
   }
 
+  /** The configuration in force. */
+  get config(): Loaded['config'] {
+    return Reflect.get(this.gateway, 'current').config;
+  }
+
   /** `{dir}` in the text is the folder. Returns the file's path. */
   write(name: string, text: string): string {
     const file = path.join(this.folder, name);
@@ -37,7 +43,8 @@ export class Site {
     await this.stop();
     if (conf !== undefined) this.write('site.conf', conf);
     const { folder, clock } = this;
-    const load = (set?: readonly string[], kept?: string) => loadConfig({ file: 'site.conf', set, kept, cwd: folder });
+    const load = (set?: readonly string[], kept?: string, from?: Loaded) =>
+      loadConfig({ file: 'site.conf', set, kept, cwd: folder, snapshot: from?.snapshot });
     const log = (_: unknown, id: string, fields?: Fields): void => void this.logged.push({ id, fields });
     const gateway = new Gateway(load(), { log, clock, load, relog: () => {} });
     await gateway.start();
@@ -68,11 +75,16 @@ export class Site {
     return wire.messages.splice(0);
   }
 
-  /** Calls the REST API, which must be configured without a login. */
-  async call(method: string, where: string, body?: unknown) {
-    const ready = this.logged.findLast(({ id }) => id === 'GW-READY');
-    const headers = { 'content-type': 'application/json', connection: 'close' };
-    const url = `http://${ready?.fields?.http}/api/v4${where}`;
+  /** Of the console. */
+  get url(): string {
+    return `http://${this.logged.findLast(({ id }) => id === 'GW-READY')?.fields?.http}`;
+  }
+
+  /** Calls the REST API. @param login "name:password" */
+  async call(method: string, where: string, body?: unknown, login?: string) {
+    const authorization = login && { authorization: `Basic ${btoa(login)}` };
+    const headers = { 'content-type': 'application/json', connection: 'close', ...authorization };
+    const url = `${this.url}/api/v4${where}`;
     const response = await fetch(url, { method, headers, body: body === undefined ? undefined : JSON.stringify(body) });
     // biome-ignore lint/suspicious/noExplicitAny: tests look into any answer
     return { status: response.status, ...((await response.json()) as { message?: string; data?: any }) };

@@ -14,43 +14,21 @@ describe('a null in a drop-in', () => {
     bridges.mqtt.up { enable = false, server = "mqtt-tcp://127.0.0.1:1" }\n`;
   const NEW_USER = 'auth = null\nauth { allow_anonymous = false, password.new = right-secret }\nmqtt.max_qos = 1\n';
 
-  /** The exit codes of reload, check and doctor with this drop-in, and what they and the status say. */
-  async function verdicts(box: PackagedBox, dropIn: string) {
-    mkdirSync(`${box.folder}/tidegate.d`, { recursive: true });
-    writeFileSync(`${box.folder}/tidegate.d/a.conf`, dropIn, { mode: 0o600 });
-    const io = fakeIo();
-    const [reload, reloadCode] = [await box.ctl('reload'), box.exitCode];
-    const checkCode = await check({ config: box.file }, io, { env: {}, cwd: box.folder });
-    const [doctor, doctorCode] = [await box.doctor(), box.exitCode];
-    const texts = { reload, doctor, check: io.stderr.text() + io.stdout.text(), status: await box.ctl('status') };
-    return { codes: [reloadCode, checkCode, doctorCode], ...texts };
-  }
-
-  test('that is ignored and leaves a removed user in fails the commands, until its block is complete', async () => {
+  test('whose block is incomplete is refused by a reload, check and a start, until it is complete', async () => {
     const box = await startedBox(MAIN);
-    const said = await verdicts(box, `${NEW_USER}auth.jwt.issuer = plant`);
-    expect(said.codes).toEqual([1, 1, 1]);
-    expect(said.reload).toMatch(/reloaded +in part.*ignored +the null at \S*a\.conf:1,/s);
-    expect(said.check).toMatch(/a\.conf:1:8: auth\.jwt.*auth\.password\.meter.*\(error\).*: failed/s);
-    expect(said.doctor).toMatch(/FAIL +access .*a\.conf:1:8/);
-    expect(said.status).toMatch(/access .*the null at \S*a\.conf:1 is ignored.*auth\.password\.meter/);
-    expect(said.status).not.toContain('degraded');
-    expect([await box.refusal(METER), await box.ctl('config mqtt.max_qos')]).toEqual(['admitted', 'mqtt.max_qos  1\n']);
-
+    const write = (text: string): void => writeFileSync(`${box.folder}/tidegate.d/a.conf`, text, { mode: 0o600 });
+    const error = /a\.conf:4:\d+: auth\.jwt: .*auth = null has discarded/;
+    mkdirSync(`${box.folder}/tidegate.d`, { recursive: true });
+    write(`${NEW_USER}auth.jwt.issuer = plant`);
+    await expect(box.ctl('reload')).rejects.toThrow(error);
+    await expect(check({ config: box.file }, fakeIo(), { env: {}, cwd: box.folder })).rejects.toThrow(error);
     await box.gateway.stop(2000);
+    await expect(box.start()).rejects.toThrow(error);
+
+    write(NEW_USER);
     await box.start();
-    expect(await box.ctl('status')).toMatch(/the null at \S*a\.conf:1 is ignored/);
-
-    const corrected = await verdicts(box, NEW_USER);
-    expect([corrected.codes, corrected.status]).toEqual([[0, 0, 0], expect.not.stringContaining('is ignored')]);
     expect(await box.refusal(METER)).not.toBe('admitted');
-  });
-
-  test('that is ignored and decides nothing about access stays a warning', async () => {
-    const main = MAIN.replace('enable = false, ', '');
-    const said = await verdicts(await startedBox(main), 'bridges.mqtt.up = null\nbridges.mqtt.up.keepalive = 9');
-    expect(said.codes).toEqual([0, 0, 0]);
-    expect(said.check).toMatch(/this line is ignored.*\(warning\).*: ok/s);
+    expect(await box.refusal({ ...METER, username: 'new' })).toBe('admitted');
   });
 });
 

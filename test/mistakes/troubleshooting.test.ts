@@ -165,7 +165,7 @@ describe.skipIf(!hasOpenssl())('certificates (needs openssl)', () => {
   }
   function tlsBox(keys = ''): Promise<PackagedBox> {
     const { authority, server } = pki();
-    return startedBox(`listeners.ssl { bind = "127.0.0.1:0", cacertfile = "${authority.ca}"
+    return startedBox(`listeners.ssl { bind = "127.0.0.1:0", cacertfile = "${authority.ca}", verify_peer = false
       keyfile = "${server.key}", certfile = "${server.cert}", ${keys} }`);
   }
   const MUTUAL = 'verify_peer = true, fail_if_no_peer_cert = true';

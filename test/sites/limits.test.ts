@@ -8,6 +8,7 @@ import { block } from '../../src/config/schema/blocks.ts';
 import { text } from '../../src/config/schema/keys.ts';
 import { ROOT } from '../../src/config/schema/schema.ts';
 import { Site } from '../gateway/site.ts';
+import { problems } from '../harness/config-files.ts';
 import { Fleet, PATIENT } from './fleet.ts';
 
 const STORE = 'persistence { enable = true, path = "{dir}/data/site.db" }';
@@ -23,7 +24,9 @@ async function given(more = STORE) {
   onTestFinished(() => site.remove());
   for (const folder of ['data', 'other']) mkdirSync(`${site.folder}/${folder}`, { mode: 0o755 });
   for (const file of ['other/notes', 'data/acl']) site.write(file, '');
-  await site.start(`listeners.tcp.bind = "127.0.0.1:0", http_server.port = 0\n${PROXY}\n${more}`);
+  await site.start(
+    `listeners.tcp.bind = "127.0.0.1:0", http_server { port = 0, auth_type = no_auth }\n${PROXY}\n${more}`,
+  );
   const post = async (where: string, body: object): Promise<string> => {
     const answer = await site.call('POST', where, JSON.parse(JSON.stringify(body).replaceAll('{dir}', site.folder)));
     return answer.status === 200 ? 'ok' : JSON.stringify(answer);
@@ -175,10 +178,14 @@ describe('a locked key', PATIENT, () => {
     expect((await site.call('POST', '/reload')).data.changed).toEqual(['mqtt']);
   });
 
-  test('that is misspelt gets a warning', () => {
+  test('that is misspelt is refused', () => {
     const right = ['plugins', 'auth.password.u', '"*.tls"', '"listeners.*.bind"', '"listeners.tcp.*.bind"'];
-    const { warnings } = loadOf(`remote_changes.locked = [plugin, auth.anonymous, log.level.x, ${right}]`);
-    expect(warnings.map(({ message }) => message.split(' ')[0])).toEqual(['plugin', 'auth.anonymous', 'log.level.x']);
+    const refused = problems(`remote_changes.locked = [plugin, auth.anonymous, log.level.x, ${right}]`);
+    expect(refused.map((line) => /(\S+) is not a key/.exec(line)?.[1])).toEqual([
+      'plugin',
+      'auth.anonymous',
+      'log.level.x',
+    ]);
   });
 });
 
@@ -197,6 +204,7 @@ describe('the keys that name files', () => {
     const { tree } = loadOf(`log.dir = logs, plugins = [a.mjs]
       listeners.ssl { enable = false, keyfile = k, certfile = c }
       listeners.ssl.two { bind = "127.0.0.1:1", keyfile = k2, certfile = c2, cacertfile = ca }
+      listeners.ssl.two.verify_peer = false
       listeners.ssl.two.certificates = [{ servername = n, keyfile = k3, certfile = c3 }]
       bridges.nng.pub.p { enable = true, pub_url = ["ipc:///run/p", "tcp://127.0.0.1:1"] }
       bridges.mqtt.b { server = "tls+mqtt-tcp://h:1", ssl { cacertfile = "-----BEGIN X", certfile = bc, keyfile = bk } }`);

@@ -9,6 +9,7 @@ interface Recorded {
   readonly text: string;
   readonly dialect: 'hocon' | 'toml';
   readonly tree: {
+    readonly bridges: { readonly nng: Record<'pub' | 'sub', object> };
     readonly proxy?: Record<string, { bind: unknown }>;
   };
 }
@@ -17,11 +18,12 @@ const RECORDED = readVector<Recorded[]>('configurations-0.1.0');
 /** 0.1.0 ignored NanoMQ's `bridges.mqtt.nodes` with a warning; its entries are bridges now. */
 const hasNodes = ({ text }: Recorded): boolean => /\bnodes = /.test(text);
 
-/** These defaults have become "absent", which loses less. A written value still has to be the same. */
+/** These defaults have become "absent", which loses less or admits fewer. A written value still has to be the same. */
 const OLD_DEFAULTS: Readonly<Record<string, unknown>> = {
   max_mqueue_len: 1024,
   max_mqueue_bytes: 16 * 1024 * 1024,
   max_session_expiry: 7 * 86_400_000,
+  fail_if_no_peer_cert: false,
 };
 
 function withOldDefaults(tree: unknown): unknown {
@@ -33,7 +35,10 @@ function withOldDefaults(tree: unknown): unknown {
   return JSON.parse(JSON.stringify(tree), old);
 }
 
-test.each(RECORDED.filter((one) => !hasNodes(one)))(
+/** These have a store without a path, TLS settings beside clear text, or only allow rules, and are refused. */
+const OPEN_DOORS = /^etc\/tidegate\.reference\.|^config\/bridges\.test\.ts 217$|^config\/core\.test\.ts 146$/;
+
+test.each(RECORDED.filter((one) => !hasNodes(one) && !OPEN_DOORS.test(one.name)))(
   '$name gives every key the value that it had',
   ({ tree, ...text }) => {
     // One address is shown as a list of one.

@@ -7,6 +7,7 @@ import { strictBase64 } from '../../base/bytes/base64.ts';
 import type { Clock } from '../../base/clock.ts';
 import { type Log, limitLog } from '../../base/log/log.ts';
 import type { Cell, Metrics } from '../../base/metrics.ts';
+import { isForwarded } from '../../base/net/forwarded.ts';
 import { isLoopback } from '../../base/net/networks.ts';
 import { PHRASES, phrase } from '../../base/text/phrases.ts';
 import { type HttpSettings, type MatchesHash, ROLES, type Role, type WebUser } from '../admin.ts';
@@ -50,9 +51,13 @@ function crossOrigin({ headers }: RequestHead): Refusal {
   return fail('origin', headers['sec-fetch-site'] === undefined ? PHRASES.hostDiffers : undefined);
 }
 
-/** Whether no credentials are configured, which is allowed only on loopback. */
+function lacksUsers({ authType, users }: HttpSettings): boolean {
+  return authType === 'basic' && users.length === 0;
+}
+
+/** Whether callers need no credentials, which is allowed only on loopback. */
 export function isOpen(settings: HttpSettings): boolean {
-  return settings.authType === 'no_auth' || (settings.authType === 'basic' && settings.users.length === 0);
+  return settings.authType === 'no_auth' || (lacksUsers(settings) && settings.needsLogin !== true);
 }
 
 const PEPPER_BYTES = 32;
@@ -184,6 +189,7 @@ export class WebAccess {
     const { authorization } = asking.headers;
     if (asking.signer !== undefined) return asking.signer;
     if (asking.local === true) return { username: 'local', role: 'admin', via: 'socket' };
+    if (lacksUsers(settings)) return this.withoutUsers(asking, settings);
     if (authorization === undefined) {
       const token = this.tokenOf(asking);
       const session = token === null ? null : this.fromSession(asking, token, changes);
@@ -199,6 +205,12 @@ export class WebAccess {
     if (scheme === 'basic' && settings.authType === 'basic') return this.fromBasic(asking, value);
     if (scheme === 'bearer' && settings.jwt !== null) return this.fromToken(asking, value);
     return this.refused(asking, 'credentials', 'scheme');
+  }
+
+  /** A web server on this machine would make its remote callers admins. A written no_auth says that it checks them. */
+  private withoutUsers(asking: RequestHead, settings: HttpSettings): Caller | Refusal {
+    if (isOpen(settings) && !isForwarded(asking.headers)) return this.openCaller(asking, settings);
+    return fail('anonymous', PHRASES.firstUser, '', this.challenge(asking));
   }
 
   /** Without credentials, Host must name this machine: another name that resolves to it indicates DNS rebinding. */

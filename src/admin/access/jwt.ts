@@ -56,6 +56,8 @@ export class TokenChecker {
         ...(settings.issuer === null ? {} : { issuer: settings.issuer }),
         ...(settings.audience === null ? {} : { audience: settings.audience }),
       });
+      // RFC 7519 section 4.1.3: a token that names its audience is for nobody else.
+      if (settings.audience === null && payload.aud !== undefined) return null;
       // An unknown role is an issuer error; do not fall back to viewer.
       const role = payload.role === undefined ? 'viewer' : ROLES.find((known) => known === payload.role);
       const lifeMs = Math.max(0, (payload.exp ?? 0) * 1000 - this.clock.now());

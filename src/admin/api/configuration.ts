@@ -23,7 +23,7 @@ import {
   type TypeOf,
   whole,
 } from '../http/schema.ts';
-import { CHANGE_QUERY, CUT, caution, cautionOf, DIFFERENCE, TRIAL_QUERY } from './keeping.ts';
+import { CHANGE_QUERY, CUT, caution, cautionOf, DIFFERENCE, TRIAL_QUERY, UNSAVED } from './keeping.ts';
 import { bridgeNodes } from './mqtt-bridges.ts';
 
 /** The placeholder for a secret. */
@@ -223,8 +223,7 @@ export const RELOAD_REPORT = component(
     need_restart: arrayOf(TEXT),
     warnings: v.optional(arrayOf(TEXT)),
     failed: arrayOf(TEXT),
-    /** The nulls that are ignored although they decide who gets in. The warnings say why. */
-    ignored: v.optional(arrayOf(TEXT)),
+    unsaved: UNSAVED,
     restarts: v.optional(arrayOf(TEXT)),
     disconnects: v.optional(arrayOf(v.object({ client_id: TEXT, reason: TEXT }))),
     dry_run: v.optional(FLAG),
@@ -254,7 +253,6 @@ function reloaded(result: ChangeResult): Answer<'partly'> {
   const left = [
     ['could not be applied', names(report.failed)],
     ['needs a restart', names(report.needRestart)],
-    ['ignored, although it decides who gets in', names(report.ignored)],
   ].filter(([, list]) => list !== '');
   if (left.length === 0) return changed(result, 'unavailable');
   return failWith('partly', { detail: left.map((words) => words.join(': ')).join('; '), data: snakeKeys(report) });

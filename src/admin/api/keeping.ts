@@ -35,12 +35,16 @@ export const CUT = component(
 );
 export type CutJson = TypeOf<typeof CUT>;
 
+/** A console login has been revoked, but a restart would bring it back. The text says which file to edit. */
+export const UNSAVED = v.optional(TEXT);
+
 /** Where a change was written, if it was kept; what a dry run found; the time left to confirm it. */
 export const KEPT = component(
   'Kept',
   open({
     kept: v.optional(TEXT),
     note: v.optional(TEXT),
+    unsaved: UNSAVED,
     dry_run: v.optional(FLAG),
     differences: v.optional(arrayOf(DIFFERENCE)),
     cuts: v.optional(arrayOf(CUT)),

@@ -5,10 +5,10 @@ import * as v from 'valibot';
 import type { WebAccess } from '../access/access.ts';
 import { COOKIE, cookieLine, cookieNameAt } from '../access/cookies.ts';
 import type { LoginSession } from '../access/login.ts';
-import { ROLES } from '../admin.ts';
+import { ROLES, type Role } from '../admin.ts';
 import { type Answer, done, fail, json } from '../http/answer.ts';
-import { type RequestHead, route } from '../http/route.ts';
-import { annotated, component, given, requiredUnless, TEXT, type TypeOf } from '../http/schema.ts';
+import { type RequestHead, type RouteParts, route } from '../http/route.ts';
+import { annotated, component, FLAG, given, requiredUnless, TEXT, type TypeOf } from '../http/schema.ts';
 
 const ME = component(
   'Me',
@@ -16,10 +16,16 @@ const ME = component(
     username: TEXT,
     role: v.picklist(ROLES),
     csrf: v.nullable(TEXT),
+    /** Whether this user can keep changes at this gateway. */
+    can_keep: FLAG,
     via: v.optional(v.picklist(['open', 'basic', 'jwt', 'session', 'socket', 'key'])),
   }),
 );
 export type MeJson = TypeOf<typeof ME>;
+
+function canKeep(role: Role, config: RouteParts['config']): boolean {
+  return role === 'admin' && (config.keptFile?.() ?? null) !== null;
+}
 
 /** Lines of Set-Cookie that delete the request's cookies for this gateway, except the one named `kept`. */
 function deletions(asking: RequestHead, access: WebAccess, kept?: string): string[] {
@@ -35,13 +41,15 @@ function opened(
   { token, session }: { token: string; session: LoginSession },
   page: string | undefined,
   asking: RequestHead,
-  access: WebAccess,
+  { access, config }: RouteParts,
 ): Answer {
   const { username, role, csrf } = session;
   const name = page === undefined ? COOKIE : cookieNameAt(page);
   // With the cookies of two sessions, a request could be taken for the earlier one.
   const lines = [cookieLine({ name, token }, asking.secure), ...deletions(asking, access, name)];
-  return json({ code: 0, data: { username, role, csrf } satisfies MeJson }, 200, { 'set-cookie': lines });
+  return json({ code: 0, data: { username, role, csrf, can_keep: canKeep(role, config) } satisfies MeJson }, 200, {
+    'set-cookie': lines,
+  });
 }
 
 /** A member of another type counts as absent. */
@@ -58,23 +66,19 @@ export const SESSION_ROUTES = [
     reply: { data: ME },
     errors: ['anonymous', 'credentials', 'token', 'origin', 'tooMany'],
     quiet: true,
-    handle: async ({ asking, body: { username, password, token, page } }, { access, audit }) => {
+    handle: async ({ asking, body: { username, password, token, page } }, parts) => {
+      const { access, audit } = parts;
       if (token !== undefined) {
         const owner = await access.fromToken(asking, token);
         if ('status' in owner) return owner;
         audit.loggedIn(owner.username, asking.remote);
-        return opened(
-          access.sessions.open(owner.username, owner.role, owner.trust, owner.lifeMs),
-          page,
-          asking,
-          access,
-        );
+        return opened(access.sessions.open(owner.username, owner.role, owner.trust, owner.lifeMs), page, asking, parts);
       }
       if (username === undefined || password === undefined) return fail('missing', 'username and password');
       const user = await access.checkPassword(asking, username, password);
       if ('status' in user) return user;
       audit.loggedIn(user.username, asking.remote);
-      return opened(access.sessions.open(user.username, user.role, access.credentialsOf(user)), page, asking, access);
+      return opened(access.sessions.open(user.username, user.role, access.credentialsOf(user)), page, asking, parts);
     },
   }),
   route('POST /logout', {
@@ -91,8 +95,8 @@ export const SESSION_ROUTES = [
     text: 'who the caller is',
     role: 'viewer',
     reply: { data: ME },
-    handle: ({ caller: { username, role, via }, asking }, { access }) => ({
-      data: { username, role, via, csrf: access.csrfOf(asking) },
+    handle: ({ caller: { username, role, via }, asking }, { access, config }) => ({
+      data: { username, role, via, csrf: access.csrfOf(asking), can_keep: canKeep(role, config) },
     }),
   }),
 ];

@@ -126,9 +126,9 @@ export class Accounts {
     this.hold(book);
   }
 
-  /** The verdict of the roles, or null to leave the decision to other sources. */
-  verdict(who: Subject, action: AccountAction, topic: string): Explanation | null {
-    return this.judge.judge(who, action, topic);
+  /** See Judge.judge(). */
+  verdict(who: Subject, action: AccountAction, topic: string, isConfined = false): Explanation | null {
+    return this.judge.judge(who, action, topic, isConfined);
   }
 
   /** Whether the default access allows an action. */

@@ -52,15 +52,31 @@ export class Judge {
     this.book = book;
   }
 
-  /** The verdict, or null to leave the decision to other sources. O(entries). */
-  judge(who: Subject, action: AccountAction, topic: string): Explanation | null {
+  /**
+   * The verdict, or null to leave the decision to other sources. O(entries).
+   * @param isConfined an ACL file or rules limit the client, and only a role can grant more than they do
+   */
+  judge(who: Subject, action: AccountAction, topic: string, isConfined = false): Explanation | null {
     const { username } = who;
     // No verdict for users without an account, not even the default access: as in mosquitto.
     if (username !== null && !this.book.accounts.has(username)) return null;
     const found = this.find(who, action, topic);
     if (found !== null) return found;
     if (!allowsByDefault(this.book, action, topic)) return null;
+    if (isConfined && action !== 'unsubscribe') return action === 'deliver' ? this.subscribedTo(who, topic) : null;
     return { allowed: true, rule: `defaultACLAccess ${FALLBACK[action]}` };
+  }
+
+  /** Most roles grant only the subscription, and leave the receiving of its messages to the default access. */
+  private subscribedTo(who: Subject, topic: string): Explanation | null {
+    const parts = levels(topic);
+    for (const line of this.linesOf(who.username)?.subscribe ?? []) {
+      // A literal denial bars one filter, not the topics that it matches.
+      if ('denial' in line || (line.literal && !line.allow)) continue;
+      const filter = { ...line, literal: false, parts: levels(sharedFilter(line.topic)) };
+      if (matchesLine(filter, who, topic, parts, false)) return line.allow ? { allowed: true, rule: line.rule } : null;
+    }
+    return null;
   }
 
   private find(who: Subject, action: AccountAction, topic: string): Explanation | null {

@@ -230,6 +230,8 @@ export class JwtAuth implements UserSource, Rights {
 
   private judge(credentials: Credentials, payload: JWTPayload): SourceAnswer {
     const { usernameClaims, clientIdClaim, aclClaim, requireExpiry } = this.options;
+    // RFC 7519 section 4.1.3: a token that names its audience is for nobody else.
+    if (this.options.audience === null && payload.aud !== undefined) return refuse('token-audience');
     if (requireExpiry && payload.exp === undefined) return refuse('token-no-expiry');
     const clientId = Object.hasOwn(payload, clientIdClaim) ? payload[clientIdClaim] : undefined;
     if (clientId !== undefined && clientId !== credentials.clientId) return refuse('token-clientid');

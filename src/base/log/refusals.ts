@@ -13,6 +13,7 @@ const HINTS: ReadonlyMap<unknown, string> = new Map([
   ['locked', 'too many logins have failed, so even the right password is refused for a while: see auth.limits'],
   ['certificate', "the listener takes the user name from the client's certificate, which does not provide one"],
   ['token-no-expiry', 'auth.jwt.require_expiry = false admits tokens without exp'],
+  ['token-audience', 'the token names an audience; if that is this gateway, set auth.jwt.audience to its claim aud'],
   ['token-expired', "renew the token, or set the gateway's clock"],
   ['empty client id', 'give the client an id'],
   [

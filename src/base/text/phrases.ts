@@ -164,14 +164,12 @@ export const PHRASES = {
   // Who gets in
   anybodyReachable: 'anybody who reaches a listener that is not on loopback can connect',
   anybodyHere: 'anybody who reaches this listener can connect',
-  noRules: 'there are no rules and auth.no_match is allow: everything is allowed',
+  firstUser: 'make the first user with: tidegate ctl user set admin --role admin',
   keysOverHttp: 'keys come over http: an attacker on the network can replace them and sign any token',
   ldapInClear: 'passwords are sent unencrypted: anyone on the network path can read them',
   httpInClear: 'passwords cross the network in clear; a tls block or loopback is safer',
   openMetrics: 'anyone who can reach this address can read the metrics',
-  peerWithoutCertificate: 'a peer without a certificate still gets in; set fail_if_no_peer_cert = true',
   anyAddress: 'anyone who can connect may claim any address; proxy_protocol_from names the load balancers to trust',
-  anyCertificate: 'anyone who can connect may claim any certificate; name the proxies in proxy_protocol_from',
   mqttInClear: 'passwords cross the network in clear; TLS ({name}) or loopback is safer, or set trusted_network = true',
 } as const;
 

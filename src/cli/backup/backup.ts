@@ -44,7 +44,7 @@ import { cannot, clearingUp, failed, piecesOf, printLine, sha256Of, withProgress
 import { copyName, MANIFEST, type Manifest, manifestText, type SavedFile } from './manifest.ts';
 import { Owners } from './owners.ts';
 import { type GatewayFile, gatewayFiles } from './places.ts';
-import { gatewaysOf, type RunningGateway, runs } from './running.ts';
+import { gatewaysOf, type RunningGateway } from './running.ts';
 import type { CopyTask } from './worker.ts';
 
 const PRIVATE_MODE = 0o600;
@@ -226,7 +226,7 @@ async function liveStore({ loaded, client }: Origin): Promise<AsyncIterable<Buff
     throw new Error("it is in use, and the gateway's control socket was not found; use its user and its TIDEGATE_RUN");
   // The gateway of another user or session may still be reached at its http_server, but TIDEGATE_URL may be any.
   const gateway = client ?? (await CtlClient.open({ config: main }, { ...process.env, TIDEGATE_URL: undefined }));
-  if (!(await runs(gateway, main))) throw new Error(`it is in use, but not by the gateway at ${gateway.address}`);
+  if (!(await gateway.runs(main))) throw new Error(`it is in use, but not by the gateway at ${gateway.address}`);
   return gateway.stream('POST /store/backup');
 }
 

@@ -15,16 +15,14 @@ export async function gatewaysOf(main: string, env: Env): Promise<RunningGateway
   for (const gateway of await localGateways(env)) {
     const { mark, path, pid } = gateway;
     const isOurs =
-      mark === undefined ? await runs(CtlClient.local(path), main).catch(() => false) : mark === markOf(main);
+      mark === undefined
+        ? await CtlClient.local(path)
+            .runs(main)
+            .catch(() => false)
+        : mark === markOf(main);
     if (isOurs) found.push({ ...gateway, workdir: workdirOf(pid) });
   }
   return found;
-}
-
-/** Throws CLI-FAILED if the gateway does not answer. */
-export async function runs(client: CtlClient, main: string): Promise<boolean> {
-  const [{ config_file: file }] = (await client.call('GET /nodes')).data;
-  return markOf(file ?? undefined) === markOf(main);
 }
 
 function workdirOf(pid: number): string | null {

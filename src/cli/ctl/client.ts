@@ -22,8 +22,9 @@ import { basicAuthorization, hostOf, portOf, urlHost } from '../../base/net/url.
 import { markOf } from '../../base/system/run-folder.ts';
 import { systemErrorText } from '../../base/system/system-error.ts';
 import { decodeSecret, decodeText } from '../../base/text/user-text.ts';
-import type { HttpServerConfig, WebUserConfig } from '../../config/config.ts';
+import type { HttpServerConfig, Loaded, WebUserConfig } from '../../config/config.ts';
 import { loadConfig } from '../../config/load.ts';
+import { needsLogin } from '../../config/web-users.ts';
 import { looksHashed } from '../../formats/password-hash.ts';
 import { Attempt } from '../../outbound/attempt.ts';
 import { openSocket, openUnixSocket } from '../../outbound/socket.ts';
@@ -82,12 +83,12 @@ function addressOf(server: HttpServerConfig): string {
 }
 
 /** The configuration's http_server; null if no file was specified and none is found. */
-function configured(options: CtlOptions, env: Env): HttpServerConfig | null {
+function configured(options: CtlOptions, env: Env): Loaded | null {
   const asked = options.config !== undefined || (options.set?.length ?? 0) > 0;
   try {
-    const { config } = loadConfig({ file: options.config, set: options.set, env });
-    if (config.httpServer === null && asked) throw new GatewayError('CLI-FAILED', NO_GATEWAY);
-    return config.httpServer;
+    const loaded = loadConfig({ file: options.config, set: options.set, env });
+    if (loaded.config.httpServer === null && asked) throw new GatewayError('CLI-FAILED', NO_GATEWAY);
+    return loaded;
   } catch (error) {
     if (!asked && error instanceof GatewayError && error.code === 'CFG-READ') return null;
     throw error;
@@ -106,9 +107,8 @@ function configuredUser(server: HttpServerConfig | null, name: string | null): W
  * there is none, or an address or credentials were given.
  */
 async function localSocket(options: CtlOptions, env: Env): Promise<string | null> {
-  const { url, config, set = [], user, password, passwordFile, token } = options;
-  const asked = [url, user, password, passwordFile, token, env.TIDEGATE_URL, env.TIDEGATE_USER, env.TIDEGATE_TOKEN];
-  if (asked.some((word) => word !== undefined) || (config === undefined && set.length > 0)) return null;
+  const { config, set = [] } = options;
+  if (namesTarget(options, env) || (config === undefined && set.length > 0)) return null;
   const found = await localGateways(env, undefined, config === undefined ? undefined : markOf(config));
   const usable = found.filter((gateway) => gateway.open && gateway.trusted);
   // A gateway with http_server is the one that scripts have always meant.
@@ -126,11 +126,36 @@ async function localSocket(options: CtlOptions, env: Env): Promise<string | null
   return null;
 }
 
+function namesTarget({ url, user, password, passwordFile, token }: CtlOptions, env: Env): boolean {
+  const asked = [url, user, password, passwordFile, token, env.TIDEGATE_URL, env.TIDEGATE_USER, env.TIDEGATE_TOKEN];
+  return asked.some((word) => word !== undefined);
+}
+
+/** The control socket of the gateway that runs these files, if they hold no password with which to log in. */
+async function socketInsteadOfLogin({ config, files }: Loaded, env: Env): Promise<string | null> {
+  const { httpServer: server } = config;
+  const isOpen = server?.authType === 'no_auth' || (server?.users.length === 0 && !needsLogin(config));
+  if (isOpen || configuredUser(server, null) !== undefined) return null;
+  for (const { path, open, trusted } of await localGateways(env))
+    if (
+      open &&
+      trusted &&
+      (await CtlClient.local(path)
+        .runs(files[0])
+        .catch(() => false))
+    )
+      return path;
+  return null;
+}
+
 async function resolve(options: CtlOptions, env: Env): Promise<Target> {
   const socket = await localSocket(options, env);
   if (socket !== null) return socketTarget(socket);
   const url = options.url ?? env.TIDEGATE_URL;
-  const server = url === undefined ? configured(options, env) : null;
+  const loaded = url === undefined ? configured(options, env) : null;
+  const own = loaded === null || namesTarget(options, env) ? null : await socketInsteadOfLogin(loaded, env);
+  if (own !== null) return socketTarget(own);
+  const server = loaded?.config.httpServer ?? null;
   const text = url ?? (server === null ? DEFAULT_URL : addressOf(server));
   if (!URL.canParse(text) || !/^https?:$/.test(new URL(text).protocol)) {
     throw new GatewayError('CLI-USAGE', `--url expects http://host:port or https://host:port, not "${text}"`);
@@ -157,6 +182,12 @@ export class CtlClient {
 
   private constructor(target: Target) {
     this.target = target;
+  }
+
+  /** Whether the gateway runs this main file. Throws CLI-FAILED if it does not answer. */
+  async runs(main: string): Promise<boolean> {
+    const [{ config_file: file }] = (await this.call('GET /nodes')).data;
+    return markOf(file ?? undefined) === markOf(main);
   }
 
   /** Resolves address and credentials; sends no request. Throws GatewayError CLI-USAGE, CFG-INVALID, CLI-FAILED. */

@@ -15,6 +15,7 @@ import {
   type CautionOptions,
   cautionOptions,
   changeQuery,
+  failIfUnsaved,
   KEEP_OPTION,
   type KeepOptions,
   LIMIT_OPTION,
@@ -64,6 +65,7 @@ async function setKeys(work: Work, { check, ...options }: SetOptions, pairs: rea
   }
   const reply = await work.call('POST /config', { ...changeQuery(options), body: { values, check: check === true } });
   say(work, reply.data ?? reply, check === true ? 'valid\n' : keysText('set', reply.data));
+  failIfUnsaved(reply.data);
 }
 
 async function unsetKeys(work: Work, options: CautionOptions, unset: readonly string[]): Promise<void> {
@@ -72,6 +74,7 @@ async function unsetKeys(work: Work, options: CautionOptions, unset: readonly st
   const reply = await work.call('POST /config/patch', { ...changeQuery(options), body: { unset: [...unset] } });
   const missing = (reply.data?.missing ?? []).map((name) => `warning: ${phrase('notChanged', { name })}\n`).join('');
   say(work, reply.data ?? reply, keysText('unset', reply.data) + missing);
+  failIfUnsaved(reply.data);
 }
 
 function keysText(word: string, report: ReloadReportJson | undefined): string {

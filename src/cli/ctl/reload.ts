@@ -26,7 +26,7 @@ const TRIAL_OPTION = ['--trial <id>', 'the id of the trial, as `ctl status` show
 export function reloadText(report: Partial<ReloadReportJson> = {}): string {
   const list = (names: readonly string[] = []): string => (names.length > 0 ? names.join(' ') : '-');
   const { dry_run: isDry = false, restarts = [], disconnects = [], cuts = [] } = report;
-  const whole = [report.failed, report.need_restart, report.ignored].every((names) => list(names) === '-');
+  const whole = [report.failed, report.need_restart].every((names) => list(names) === '-');
   const { users_added: added = 0, users_removed: gone = 0, users_changed: changed = 0 } = report;
   return (
     facts([
@@ -38,7 +38,6 @@ export function reloadText(report: Partial<ReloadReportJson> = {}): string {
       ...(isDry ? disconnects : []).map(({ client_id, reason }) => ['client', `${client_id}: ${reason}`] as const),
       ...cuts.map(({ text }) => ['cut', text] as const),
       ['need a restart', list(report.need_restart)],
-      ...(report.ignored ?? []).map((text) => ['ignored', `${text}, which decides who gets in`] as const),
       ...otherWarnings(report).map((text) => ['warning', text] as const),
       ...(isDry ? [] : [['failed', list(report.failed)] as const]),
       ...confirmFacts(report.confirm_in_ms, report.trial),

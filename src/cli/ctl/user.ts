@@ -40,7 +40,7 @@ export function addUserCommands(ctl: Command, add: Adder): void {
     )
     .option('--no-password', 'keep the current password')
     .option(...KEEP_OPTION);
-  add<KeepOptions>(user, 'remove <name>', 'remove a user', async (work, options, [name]) => {
+  add<KeepOptions>(user, 'remove <name>', 'remove a user, also after a restart', async (work, options, [name]) => {
     const reply = await work.call('DELETE /users/{name}', { name, keep: options.keep });
     sayChanged(work, { username: name, removed: true }, 'removed', reply);
   }).option(...KEEP_OPTION);

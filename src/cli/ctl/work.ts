@@ -15,7 +15,7 @@ import { decodeText, parseJsonText } from '../../base/text/user-text.ts';
 import { formatDuration } from '../../config/values.ts';
 import type { Io } from '../command.ts';
 import type { CtlClient } from './client.ts';
-import { type Column, printableLines, table } from './table.ts';
+import { type Column, printable, printableLines, table } from './table.ts';
 
 /** Rows per request; longer lists are paged. */
 const PAGE_ROWS = 1000;
@@ -184,6 +184,11 @@ export function outcome(word: string, data: KeptJson = {}): string {
 /** Reports a change: as JSON `fields` and the response's `data`, else the outcome(). */
 export function sayChanged(work: Work, fields: object, word: string, reply: { readonly data?: KeptJson }): void {
   say(work, { ...fields, ...(reply.data ?? reply) }, outcome(word, reply.data));
+  failIfUnsaved(reply.data);
+}
+
+export function failIfUnsaved(data: Pick<KeptJson, 'unsaved'> | undefined): void {
+  if (data?.unsaved !== undefined) throw new GatewayError('CLI-FAILED', printable(data.unsaved));
 }
 
 /** Parses a non-negative integer, for --limit and --count. */

@@ -5,7 +5,6 @@ import type { Command } from 'commander';
 import { withNoun } from '../../base/text/plural.ts';
 import { loadConfig } from '../../config/load.ts';
 import { formatProblem } from '../../config/problem.ts';
-import { keepsOldAccess } from '../../config/resets.ts';
 import { installationWarnings } from '../../gateway/manage/installation.ts';
 import { checkRules } from '../../gateway/optional/rules.ts';
 import { askSystem } from '../ask-system.ts';
@@ -50,11 +49,8 @@ export async function doctor(
   // Errors in the other rules are reported below, since they would stop a start.
   const translated = await checkRules({ rules: config.rules.filter(({ source }) => source.origin !== undefined) });
   const warnings = [...loaded.warnings, ...translated.warnings, ...(await installationWarnings(config))];
-  for (const warning of warnings) {
-    const text = formatProblem(warning);
-    if (keepsOldAccess(warning)) access.fail(text, 'complete the block after the null, then `tidegate ctl reload`');
-    else (warning.access ? access : configuration).warn(text, 'see the file and line in the message');
-  }
+  for (const warning of warnings)
+    (warning.access ? access : configuration).warn(formatProblem(warning), 'see the file and line in the message');
   const files = checkFiles(loaded, cwd, denied);
   // A start would stop at the first file that is missing.
   const failure = files.some(({ state }) => state === 'fail') ? null : await place.startProblem?.(loaded, cwd);

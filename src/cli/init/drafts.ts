@@ -26,8 +26,8 @@ const HEAD = `# All keys with descriptions and defaults: docs/reference/config.m
 `;
 
 const CONSOLE = `
-# The console and the REST API: http://127.0.0.1:8081. Without users, access is local only, as admin.
-# To open it for others, set users first: docs/guides/rest-api.md, "Users".
+# The console and the REST API: http://127.0.0.1:8081. Without users, it is as open as MQTT, and local only.
+# Make the first user with "tidegate ctl user set admin --role admin"; see docs/guides/rest-api.md, "Users".
 http_server { ip_addr = "127.0.0.1", port = 8081 }
 `;
 

@@ -116,7 +116,7 @@ export function commonOf(flags: NngFlags, allowed: readonly Protocol[]): NngComm
           crlfile: null,
           keyPassword: null,
           verifyPeer: cafile !== undefined,
-          failIfNoPeerCert: false,
+          failIfNoPeerCert: cafile !== undefined,
           alpn: [],
         };
   return {
@@ -147,7 +147,7 @@ export function withCommon(command: Command, protocol: string): Command {
     .option('--listen <url>', 'wait for peers at this address (may be repeated)', collect)
     .option('--protocol <name>', 'SP protocol of the socket', protocol)
     .option('--timeout <duration>', 'give up after this time (bare numbers are seconds; default: never)')
-    .option('--cafile <file>', 'TLS: certificates to trust')
+    .option('--cafile <file>', 'TLS: certificates to trust; with --listen, peers need one that they have signed')
     .option('--cert <file>', 'TLS: own certificate')
     .option('--key <file>', 'TLS: its key')
     .option('--insecure', 'TLS: accept any certificate');

@@ -1,11 +1,10 @@
 // Builds AuthConfig from the checked tree: users, rights, tokens, limits, anonymous access. Pure: problems go to the
-// sink. Warns about settings that would admit everyone or no one.
+// sink. Refuses a file that admits more than it seems to, and warns where it plainly admits everyone or no one.
 
 import { isLoopback } from '../../base/net/networks.ts';
 import { hostOf } from '../../base/net/url.ts';
 import { PHRASES, phrase } from '../../base/text/phrases.ts';
 import type { AclRule, AclWho, AuthConfig, HttpAuthConfig, JwtConfig, RemoteKeysConfig } from '../auth.ts';
-import { isKeyOfAuth } from '../misplaced.ts';
 import { type ACL_RULE, AUTH, HTTP_AUTH, JWT, REMOTE_KEYS } from '../schema/auth.ts';
 import { effective, effectiveFields } from '../schema/effective.ts';
 import type { ValueOf } from '../schema/key.ts';
@@ -29,7 +28,7 @@ export function buildAuth(
   const jwt = buildJwt(root, sink);
   checkLdap(root, sink);
   checkGroupRules(root, sink);
-  // SCRAM sends no password. A misplaced key in auth.password counts, so that it does not open anonymous access.
+  // SCRAM sends no password.
   const hasPasswords =
     auth.password_file !== null ||
     auth.password.length > 0 ||
@@ -52,20 +51,43 @@ export function buildAuth(
     sink.doubt(auth, 'allow_anonymous', `${why}, and there is no source of users: nobody can connect`);
   }
   const acl = auth.acl?.enable ? auth.acl.rules.map((rule) => aclRule(rule, sink)) : null;
-  if (acl?.length === 0 && auth.no_match === 'allow' && auth.acl !== null) {
-    sink.expose(auth.acl, 'rules', PHRASES.noRules);
-  }
+  checkNoMatch(root, acl, listeners, sink);
   const { password: _, ...own } = effective(AUTH, auth);
   return {
     ...own,
     allowAnonymous,
-    users: auth.password.flatMap(([username, password]) => (isKeyOfAuth(username) ? [] : { username, password })),
+    users: auth.password.map(([username, password]) => ({ username, password })),
     acl,
     jwt,
     httpAuth,
     ldap: own.ldap?.enable ? own.ldap : null,
     dynamicSecurity: own.dynamicSecurity?.enable ? own.dynamicSecurity : null,
   };
+}
+
+/** The default of no_match is NanoMQ's, and allows. A file that reads as if it denied must say which it means. */
+function checkNoMatch(
+  { auth, plugins }: CheckedRoot,
+  rules: readonly AclRule[] | null,
+  listeners: readonly OpenListener[],
+  sink: Sink,
+): void {
+  if (rules !== null && !sink.written(auth, 'no_match') && onlyGrantsAtEnd(rules)) {
+    const mend = 'write auth.no_match = deny, or allow if that is meant';
+    sink.problem(sink.at(auth, 'acl'), 'auth.no_match', `is missing, so all that no rule denies is allowed; ${mend}`);
+  }
+  const others = [auth.acl, auth.acl_file, auth.dynamic_security, auth.jwt, auth.http_auth?.acl_req, plugins[0]];
+  if (auth.no_match === 'deny' && ![...others, ...listeners.map(({ aclFile }) => aclFile)].some(Boolean))
+    sink.refuse(auth, 'no_match', 'denies nothing without auth.acl; add the rules, or remove this key');
+}
+
+/** After the last denial, a grant changes nothing while no_match allows. One for everybody shows that this is meant. */
+function onlyGrantsAtEnd(rules: readonly AclRule[]): boolean {
+  const last = rules.at(-1);
+  if (last === undefined || rules.every(({ permit }) => permit === 'allow')) return true;
+  const { permit, action, topics, username, clientId, group, ipaddrs, and, or } = last;
+  const limits = [username, clientId, group, ...ipaddrs, ...topics, ...and, ...or];
+  return permit === 'allow' && (action !== 'pubsub' || limits.some((limit) => limit !== null && limit !== '#'));
 }
 
 /** NanoMQ asks auth_req about every client. A file that does not choose may mean that. */
@@ -98,14 +120,18 @@ function buildJwt(root: CheckedRoot, sink: Sink): JwtConfig | null {
   if (sources.filter((given) => given).length !== 1) {
     sink.problem(sink.at(jwt), sink.path(jwt), 'one of secret, keyfile, jwks_url and issuer_discovery is required');
   }
-  warnOfAnyAudience(jwt, sink);
+  if (jwt.audience === null && (jwt.jwks_url !== null || jwt.issuer_discovery)) {
+    const mend = 'write the claim aud of the tokens for this gateway, as in audience = "tidegate"';
+    sink.refuse(jwt, 'audience', `is missing, and these keys may sign the tokens of other services too; ${mend}`);
+  } else warnOfNoAudience(jwt, sink);
   return { ...effectiveFields(JWT, jwt), remote: buildRemoteKeys(jwt, sink) };
 }
 
-export function warnOfAnyAudience(jwt: { readonly audience: string | null }, sink: Sink): void {
-  if (jwt.audience !== null) return;
-  const risk = 'is not set, so a token that was issued for another service is accepted too';
-  sink.expose(jwt, 'audience', `${risk}; set it to the claim aud of the tokens for this gateway`);
+/** Only the tokens show whether they name an audience. A written null says that they do not. */
+export function warnOfNoAudience(jwt: object, sink: Sink): void {
+  if (sink.member(jwt, 'audience') !== undefined) return;
+  const choice = 'set it to that claim, or to null if your tokens have none';
+  sink.doubt(jwt, 'audience', `is not set, so tokens with the claim aud are refused; ${choice}`);
 }
 
 function buildRemoteKeys(jwt: JwtKeys, sink: Sink): RemoteKeysConfig | null {

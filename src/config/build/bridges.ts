@@ -22,7 +22,7 @@ import type {
   NngSubConfig,
   SubscriptionRule,
 } from '../bridges.ts';
-import type { TlsClientConfig } from '../listeners.ts';
+import type { TlsClientConfig, TlsServerConfig } from '../listeners.ts';
 import type { Position } from '../problem.ts';
 import { type Effective, effective } from '../schema/effective.ts';
 import type { ValueOf } from '../schema/key.ts';
@@ -44,7 +44,7 @@ import { MQTT_BRIDGE } from '../schema/remote.ts';
 import type { CheckedRoot } from '../schema/schema.ts';
 import type { Sink } from '../sink.ts';
 import { checkRemoteTopics } from './remote-topics.ts';
-import { address, tlsClient, tlsServer, tlsVersion } from './values.ts';
+import { address, checkAuthorities, tlsClient, tlsServer, tlsVersion } from './values.ts';
 
 type PubKeys = ValueOf<typeof NNG_PUB>;
 type SubKeys = ValueOf<typeof NNG_SUB>;
@@ -97,9 +97,6 @@ function buildCommon(
   const { mode, tls } = block;
   if (mode === 'listen' && secure && tls === null)
     sink.refuse(block, 'tls', `${key} needs TLS, so a tls block with keyfile and certfile`);
-  // An NNG peer has no other login.
-  if (mode === 'listen' && secure && tls?.verify_peer && !tls.fail_if_no_peer_cert)
-    sink.expose(tls, 'verify_peer', PHRASES.peerWithoutCertificate);
   if (mode === 'dial') {
     const open = urls.some(
       (url) => /:\/\/(?:\*|0\.0\.0\.0|\[::\])?:\d|:0(?:\/|$)/.test(url) && !LOCAL_SCHEMES.includes(spScheme(url)),
@@ -116,10 +113,16 @@ function buildCommon(
     enable: block.enable ?? compat !== 'documented',
     urls,
     compat,
-    tlsServer: mode === 'listen' && tls !== null ? tlsServer(tls, sink) : null,
+    tlsServer: mode === 'listen' && tls !== null ? nngTlsServer(tls, sink) : null,
     tlsClient: mode === 'dial' && (secure || tls !== null) ? nngTlsClient(block) : null,
     source: sink.at(block),
   };
+}
+
+function nngTlsServer(tls: NonNullable<NngKeys['tls']>, sink: Sink): TlsServerConfig | null {
+  checkAuthorities(tls, true, sink);
+  const server = tlsServer(tls, sink);
+  return server && { ...server, failIfNoPeerCert: tls.fail_if_no_peer_cert ?? tls.verify_peer };
 }
 
 /** Accepts either set of names: ca or cacertfile, cert or certfile, key or keyfile. */

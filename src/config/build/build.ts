@@ -3,6 +3,7 @@
 
 import { isIP } from 'node:net';
 import { isLoopback } from '../../base/net/networks.ts';
+import { PHRASES } from '../../base/text/phrases.ts';
 import type { Config } from '../config.ts';
 import { checkEngine } from '../engine.ts';
 import type { ListenerConfig } from '../listeners.ts';
@@ -19,6 +20,7 @@ import { REMOTE_CHANGES, SITE, SITES } from '../schema/sites.ts';
 import { SPARKPLUG } from '../schema/sparkplug.ts';
 import type { Sink } from '../sink.ts';
 import { warnOfWear } from '../wear.ts';
+import { lacksFirstUser } from '../web-users.ts';
 import { buildAuth } from './auth.ts';
 import { buildMqttBridges, buildNng, meetingPoint } from './bridges.ts';
 import {
@@ -32,13 +34,15 @@ import {
   buildTracing,
   buildWebhook,
 } from './core.ts';
-import { buildListeners, type OpenListener } from './listeners.ts';
+import { buildListeners, checkListenerCertificates, type OpenListener } from './listeners.ts';
 import { buildProxies, buildUpstreams, type HasEnv } from './proxy.ts';
 import { buildRules } from './rules.ts';
 import { uplinkCaveat, uplinkProblem } from './site.ts';
 import { buildTables } from './tables.ts';
 import { buildQuotas, buildTopics, buildValidation } from './topics.ts';
 import { address } from './values.ts';
+
+const NO_USER = `there is none, so nobody can log in to the console; ${PHRASES.firstUser}`;
 
 export function buildConfig(root: CheckedRoot, hasEnv: HasEnv, sink: Sink): Config {
   const open = buildListeners(root, sink);
@@ -79,13 +83,15 @@ export function buildConfig(root: CheckedRoot, hasEnv: HasEnv, sink: Sink): Conf
     presets: buildPresets(root, sink),
   };
   checkAddresses(config, sink);
+  checkListenerCertificates(root, config.listeners, sink);
+  if (root.http_server !== null && lacksFirstUser(config)) sink.doubt(root.http_server, 'users', NO_USER);
   const uplink = uplinkProblem(config);
   if (root.site !== null && uplink !== null) sink.refuse(root.site, 'bridge', uplink);
   const caveat = uplinkCaveat(config);
   if (root.site !== null && caveat !== null) sink.doubt(root.site, ...caveat);
   for (const pattern of config.remoteChanges.locked)
     if (!locksAnything(pattern))
-      sink.expose(root.remote_changes, 'locked', `${pattern} is no key, so it locks nothing`);
+      sink.refuse(root.remote_changes, 'locked', `${pattern} is not a key, so it would lock nothing`);
   checkEngine(root, config.persistence.enable, sink);
   warnLoops(config.bridges.nng, sink);
   warnOfWear(config, sink);

@@ -27,8 +27,8 @@ import { TRACING } from '../schema/tracing.ts';
 import { WEBHOOK } from '../schema/webhook.ts';
 import type { Sink } from '../sink.ts';
 import { buildWebUsers } from '../web-users.ts';
-import { warnOfAnyAudience } from './auth.ts';
-import { address, checkHttpUrl, qos, tlsClient, tlsServer } from './values.ts';
+import { warnOfNoAudience } from './auth.ts';
+import { address, checkAuthorities, checkHttpUrl, qos, tlsClient, tlsServer } from './values.ts';
 
 export function buildPersistence(root: CheckedRoot, sink: Sink): PersistenceConfig {
   const { persistence, sqlite } = root;
@@ -86,7 +86,10 @@ export function buildHttpServer(root: CheckedRoot, sink: Sink): HttpServerConfig
   const jwtPublicKeyfile = http.jwt?.public?.keyfile ?? null;
   if (http.auth_type === 'jwt' && jwtPublicKeyfile === null)
     sink.refuse(http, 'jwt', 'auth_type = jwt needs jwt.public.keyfile');
-  if (http.auth_type === 'jwt' && http.jwt !== null) warnOfAnyAudience(http.jwt, sink);
+  if (http.auth_type === 'jwt' && http.jwt !== null) warnOfNoAudience(http.jwt, sink);
+  if (http.jwt !== null && users.length === 0 && !sink.written(http, 'auth_type'))
+    sink.refuse(http, 'auth_type', 'is missing, so no token would be asked for; write auth_type = jwt');
+  if (http.tls?.enable) checkAuthorities(http.tls, false, sink);
   const guarded = http.auth_type === 'jwt' || (http.auth_type === 'basic' && hasCredentials);
   const host = http.ip_addr === '*' ? '0.0.0.0' : http.ip_addr.replace(/^\[(.*)\]$/, '$1');
   const local = isLoopback(host);
@@ -101,10 +104,11 @@ export function buildHttpServer(root: CheckedRoot, sink: Sink): HttpServerConfig
     ...own,
     ipAddr: guarded || local ? host : '127.0.0.1',
     users,
+    namesUsers: http.username !== null || http.users.size > 0,
     jwtPublicKeyfile,
     jwtIssuer: jwt?.issuer ?? null,
     jwtAudience: jwt?.audience ?? null,
-    tls: http.tls?.enable ? tlsServer(http.tls, sink, http.tls.verify_peer) : null,
+    tls: http.tls?.enable ? tlsServer(http.tls, sink) : null,
     source: sink.at(http),
   };
 }

@@ -1,7 +1,5 @@
 // Builds the listeners from the checked tree, with cross-key checks. Pure: problems go to the sink.
 
-import { isLoopback } from '../../base/net/networks.ts';
-import { PHRASES } from '../../base/text/phrases.ts';
 import type { ListenerConfig, ListenerKind, TlsNameConfig, TlsServerConfig } from '../listeners.ts';
 import { effectiveFields } from '../schema/effective.ts';
 import type { Checked } from '../schema/key.ts';
@@ -18,7 +16,16 @@ import {
 import type { CheckedRoot } from '../schema/schema.ts';
 import type { Sink } from '../sink.ts';
 import { checkSocketPath } from '../values.ts';
-import { address, proxyProtocolFrom, tlsNames, tlsServer, tlsVersion } from './values.ts';
+import {
+  address,
+  checkAuthorities,
+  checkOptionalCertificate,
+  judgesAddresses,
+  proxyProtocolFrom,
+  tlsNames,
+  tlsServer,
+  tlsVersion,
+} from './values.ts';
 
 type TcpKeys = Checked<typeof TCP>;
 type SslKeys = Checked<typeof SSL>;
@@ -86,13 +93,14 @@ function buildListener({ name, kind, block }: Candidate, root: CheckedRoot, sink
   let tls: TlsServerConfig | null = null;
   let names: TlsNameConfig[] = [];
   if ('keyfile' in block) {
-    const own = block.keyfile !== null || block.certfile !== null || block.psk_file !== null;
-    const shared = kind === 'wss' && !own ? root.listeners.ssl.own : null;
+    const shared = sharedTls(kind, block, root);
     const from = shared === null ? block : sink.overlay(shared, block);
     tls = from.psk_file === null ? tlsServer(from, sink) : pskServer(from, from.psk_file, sink);
     names = tlsNames(from.certificates);
     checkIdentity(block, from, sink);
   }
+  const hasCertificate = proxyCertificate(block, sink);
+  const byAddress = judgesAddresses(root.auth) ? 'address' : null;
   return {
     ...common,
     bind: block.bind,
@@ -101,8 +109,8 @@ function buildListener({ name, kind, block }: Candidate, root: CheckedRoot, sink
     path: !('path' in block) || path === 'any' ? '' : path || '/mqtt',
     paths: !('path' in block) || path === 'any' ? null : path === '' ? ['/mqtt', '/'] : [path],
     ipv6Only: block.ipv6_only,
-    proxyProtocolFrom: proxyProtocolFrom(block, [host], sink),
-    proxyCertificate: proxyCertificate(block, host, sink),
+    proxyProtocolFrom: proxyProtocolFrom(block, [host], hasCertificate ? 'certificate' : byAddress, sink),
+    proxyCertificate: hasCertificate,
     mode: null,
     group: null,
     tls,
@@ -112,12 +120,33 @@ function buildListener({ name, kind, block }: Candidate, root: CheckedRoot, sink
   };
 }
 
+/** The block whose certificate a wss listener without one of its own takes. */
+function sharedTls(kind: ListenerKind, block: SslKeys, root: CheckedRoot): SslKeys | null {
+  const hasOwn = (block.keyfile ?? block.certfile ?? block.psk_file) !== null;
+  return kind === 'wss' && !hasOwn ? root.listeners.ssl.own : null;
+}
+
+/** Reports the TLS listeners that check fewer certificates than they seem to. */
+export function checkListenerCertificates(root: CheckedRoot, listeners: readonly ListenerConfig[], sink: Sink): void {
+  const isOnlyLogin = new Map<SslKeys, boolean>();
+  for (const { name, kind, block } of listenerBlocks(root)) {
+    const listener = listeners.find((one) => one.name === name);
+    if (listener === undefined || !('keyfile' in block)) continue;
+    const decides = ['verify_peer', 'fail_if_no_peer_cert'].some((key) => sink.written(block, key));
+    const keys = (decides ? null : sharedTls(kind, block, root)) ?? block;
+    isOnlyLogin.set(keys, isOnlyLogin.get(keys) || (listener.allowAnonymous && listener.identity === null));
+  }
+  for (const [keys, isOnly] of isOnlyLogin) {
+    checkAuthorities(keys, isOnly, sink);
+    if (isOnly) checkOptionalCertificate(keys, sink);
+  }
+}
+
 /** Whether certificates come in the PROXY header. A trusted sender can then claim any identity. */
-function proxyCertificate(block: TcpKeys | SslKeys, host: string, sink: Sink): boolean {
+function proxyCertificate(block: TcpKeys | SslKeys, sink: Sink): boolean {
   if (!('proxy_protocol_certificate' in block) || block.proxy_protocol_certificate === 'off') return false;
   const key = 'proxy_protocol_certificate';
   if (!block.proxy_protocol) sink.refuse(block, key, 'needs proxy_protocol = true');
-  if (block.proxy_protocol_from.length === 0 && !isLoopback(host)) sink.expose(block, key, PHRASES.anyCertificate);
   return true;
 }
 

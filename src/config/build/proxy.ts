@@ -15,7 +15,17 @@ import { needsCertificate } from '../schema/template.ts';
 import { UPSTREAMS } from '../schema/upstreams.ts';
 import type { Sink } from '../sink.ts';
 import { nearest } from '../values.ts';
-import { address, checkHttpUrl, proxyProtocolFrom, tlsClient, tlsNames, tlsServer } from './values.ts';
+import {
+  address,
+  checkAuthorities,
+  checkHttpUrl,
+  checkOptionalCertificate,
+  judgesAddresses,
+  proxyProtocolFrom,
+  tlsClient,
+  tlsNames,
+  tlsServer,
+} from './values.ts';
 
 type ProxyKeys = ValueOf<typeof PROXY.item>;
 type UpstreamKeys = ValueOf<typeof UPSTREAMS.item>;
@@ -27,10 +37,11 @@ const ADDRESS = '$' + '{remote_addr}';
 const LOCAL = 'local';
 
 export function buildProxies(root: CheckedRoot, hasEnv: HasEnv, sink: Sink): ProxyConfig[] {
-  return [...root.proxy].map(([name, block]) => buildProxy(name, block, [...root.upstreams.keys()], hasEnv, sink));
+  return [...root.proxy].map(([name, block]) => buildProxy(name, block, root, hasEnv, sink));
 }
 
-function buildProxy(name: string, block: ProxyKeys, pools: readonly string[], hasEnv: HasEnv, sink: Sink): ProxyConfig {
+function buildProxy(name: string, block: ProxyKeys, root: CheckedRoot, hasEnv: HasEnv, sink: Sink): ProxyConfig {
+  const pools = [...root.upstreams.keys()];
   checkTargets(block, pools, sink);
   if (!block.preread) checkPlain(block, sink);
   checkUdp(block, sink);
@@ -48,6 +59,7 @@ function buildProxy(name: string, block: ProxyKeys, pools: readonly string[], ha
   }
   const { tls, websocket, routes, map, split, deny, allow, filter, inspect, ...own } = effective(PROXY.item, block);
   const server = block.tls && tlsServer(block.tls, sink);
+  checkCertificates(block, sink);
   checkShares(block.split, sink);
   for (const route of block.routes) checkShares(route.split, sink);
   return {
@@ -63,6 +75,7 @@ function buildProxy(name: string, block: ProxyKeys, pools: readonly string[], ha
     proxyProtocolFrom: proxyProtocolFrom(
       block,
       block.bind.map((bind) => address(bind).host),
+      block.enable ? trustedInHeader(block, root) : null,
       sink,
     ),
     routes: routes.map((route, i) => ({
@@ -77,6 +90,25 @@ function buildProxy(name: string, block: ProxyKeys, pools: readonly string[], ha
     filter: inspect ? filter : null,
     source: sink.at(block),
   };
+}
+
+/** The gateway cannot know whether the servers behind a proxy ask for a login. */
+function checkCertificates({ enable, tls, preread }: ProxyKeys, sink: Sink): void {
+  if (tls === null) return;
+  checkAuthorities(tls, false, sink);
+  if (enable && !(tls.use_identity_as_username && preread)) checkOptionalCertificate(tls, sink);
+}
+
+/** What a PROXY header says that decides who gets in, or under which name. */
+function trustedInHeader(block: ProxyKeys, root: CheckedRoot): 'certificate' | 'address' | null {
+  const fields = [...block.allow, ...block.deny].flatMap(({ conditions }) => conditions.map(({ field }) => field));
+  const isNamed = Object.values(block.set).some(
+    (template) => typeof template === 'string' && needsCertificate(template, false),
+  );
+  if (block.tls === null && (isNamed || fields.some((field) => /^(?:cert|ssl_client)_/.test(field))))
+    return 'certificate';
+  const isJudged = fields.includes('remote_addr') || (leadsTo(block).includes(LOCAL) && judgesAddresses(root.auth));
+  return isJudged ? 'address' : null;
 }
 
 /** Checks that every referenced upstream exists and that clients have a target. */

@@ -205,6 +205,9 @@ function placeProxy(settings: Settings, block: BlockNode, tls: boolean, report: 
   const asked = identity ?? required;
   if (asked === undefined) return;
   put(block, 'proxy_protocol_certificate', identity === undefined ? 'required' : 'username', asked.at);
+  // Anybody who may send the header can claim any certificate.
+  put(block, 'proxy_protocol_from', listOf(['127.0.0.0/8', '::1'], asked.at), asked.at);
+  report.change(line.at, line.key, 'only a proxy on this machine is trusted; add yours to proxy_protocol_from');
   report.change(
     asked.at,
     asked.key,
@@ -295,7 +298,7 @@ function tellClear(settings: Settings, report: Report): void {
 function placeIdentity(settings: Settings, block: BlockNode, hasAuthorities: boolean, report: Report): void {
   const required = settings.when('require_certificate', true);
   if (hasAuthorities) {
-    carry(required, block, 'verify_peer', true);
+    put(block, 'verify_peer', required !== undefined, (required ?? block).at);
     carry(required, block, 'fail_if_no_peer_cert', true);
   } else {
     carry(required, block, 'enable', false);

@@ -10,6 +10,7 @@ export const NANOMQ_CHOICES: readonly string[] = [
   'allow_anonymous = false without a source of users refuses every client.',
   'In a rule of auth.acl, all conditions must match, and ipaddrs and networks work; ' +
     'check warns where NanoMQ refuses more.',
+  'A file that admits more than it seems to is refused, such as one with only allow rules and no no_match.',
   'A space instead of a comma is accepted, with a warning.',
   'max_packet_size also applies to TCP; NanoMQ ignores it there.',
   'max_inflight_window, a number in max_awaiting_rel and enable = false for ws and wss apply; NanoMQ ignores them.',

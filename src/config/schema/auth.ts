@@ -27,7 +27,7 @@ import { duration, flag, int, masked, text, word } from './keys.ts';
 import { LDAP } from './ldap.ts';
 import { LISTENER_KINDS, SECRET_HEADER } from './listeners.ts';
 import { PROXY_URL } from './outbound.ts';
-import { ALWAYS, type Condition, guarding, isNot, isOn, isSet, where } from './when.ts';
+import { ALWAYS, type Condition, demanding, guarding, isNot, isOn, isSet, where } from './when.ts';
 
 /** In NanoMQ, "#" means everyone. */
 function checkWho(value: string): string | null {
@@ -159,9 +159,9 @@ export const HTTP_AUTH = optional(
     super_req: optional(HTTP_REQUEST, {
       unknown: 'error',
       text: 'Request sent at CONNECT; status 200 allows everything that acl_req would check.',
-      when: guarding(
+      when: demanding(
         isSet('acl_req'),
-        'every client may publish and subscribe; NanoMQ would allow it only to superusers',
+        'every client could publish and subscribe, and in NanoMQ only superusers; add acl_req, or remove this block',
       ),
       access: restriction((a) => a === null),
     }),
@@ -284,7 +284,9 @@ export const JWT = {
   }),
   audience: text({
     default: null,
-    text: 'Value that the claim aud must contain.',
+    text:
+      'Value that the claim aud must contain; required with jwks_url or issuer_discovery. ' +
+      'Absent = tokens with that claim are refused.',
     example: 'tidegate',
     when: ALWAYS,
     access: OPTIONAL_CHECK,
@@ -436,7 +438,7 @@ export const AUTH = block(
     ),
     no_match: word(['allow', 'deny'], {
       default: 'allow',
-      text: 'Result when no rule of auth.acl matches.',
+      text: 'Result when no rule of auth.acl matches. Required if the rules end with an allow rule for some clients.',
       when: guarding(where('acl.enable', 'without auth.acl', Boolean)),
       access: ordered('deny', 'allow'),
     }),
@@ -489,5 +491,5 @@ export const AUTH = block(
     cache: needless('verdicts are cached while they are valid; no effect', 'block'),
     enable: ignored('authentication cannot be switched off as a whole; no effect', 'true | false'),
   },
-  { unknown: 'warn', text: 'Authentication and permissions.' },
+  { unknown: 'guard', text: 'Authentication and permissions.' },
 );

@@ -9,7 +9,7 @@ import type { TreeValue } from '../tree.ts';
 import { nearest } from '../values.ts';
 import type { KeyAccess } from './access.ts';
 import { type BlockKeys, type Checked, type Ignored, type Key, type KeyDoc, kindOf, required } from './key.ts';
-import { literalSubstitution } from './substitution.ts';
+import { literalSubstitution, unreadVariable } from './substitution.ts';
 import { TEMPLATE } from './template.ts';
 import { conditionsOf, type When } from './when.ts';
 
@@ -107,10 +107,17 @@ interface BlockOptions {
   readonly unknown: Unknown;
 }
 
-/** foreign: an error if the key resembles a known one, is not a block or sounds security-related; else a warning. */
-type Unknown = 'error' | 'warn' | 'foreign';
+/**
+ * Which unknown keys are errors; the others get a warning, since a file for NanoMQ may have them.
+ * - error: all.
+ * - guard: those that resemble a known key or sound security-related. For the blocks that decide who gets in.
+ * - foreign: like guard, and all that are not blocks.
+ * - warn: only those that would guard something in their right place or spelling.
+ */
+type Unknown = 'error' | 'guard' | 'foreign' | 'warn';
 
-const GUARDS = /auth|acl|access|secur|user|passw|tls|ssl|cert/i;
+const GUARDS = /auth|acl|access|secur|user|passw|tls|ssl|cert|anonym|no_match|verify|keyfile|cafile|crl|psk|deny/i;
+const STRAY_GUARDS = /^(?:auth|acl|persistence|tls|ssl|no_match)$|acl_|anonym|password_file|certfile|verify_peer/i;
 /** Releases without these sections accepted a user's own block of a similar name, such as `sizes`. */
 const LATER_SECTIONS: readonly string[] = ['site', 'sites', 'tables'];
 
@@ -144,10 +151,15 @@ function reportUnknown(
   sink: Sink,
   unknown: Unknown,
 ): void {
-  const close = sink.full && unknown !== 'foreign' ? null : nearest(key, known);
+  const close = sink.full && (unknown === 'error' || unknown === 'warn') ? null : nearest(key, known);
   const isTypo = close !== null && !LATER_SECTIONS.includes(close);
-  const stops =
-    unknown === 'error' || (unknown === 'foreign' && (isTypo || value.kind !== 'block' || GUARDS.test(key)));
+  const isGuard = isTypo || GUARDS.test(key) || STRAY_GUARDS.test(key);
+  const stops = {
+    error: true,
+    guard: isGuard,
+    foreign: isGuard || value.kind !== 'block',
+    warn: STRAY_GUARDS.test(key) || STRAY_GUARDS.test(close ?? ''),
+  }[unknown];
   // The only key that belongs to no table is easily appended to the last one.
   const place = key === 'plugins' && isToml(at.file) ? ' in this table; move it above the first [table]' : '';
   const message = close === null ? PHRASES.unknownKey + place : phrase('misspelledKey', { name: close });
@@ -295,11 +307,11 @@ export function pairs(
       for (const [key, { value }] of node.fields) {
         if (isNull(value)) continue;
         if (value.kind === 'scalar') {
-          const literal = literalSubstitution(value, joinPath(path, key), {
-            secret: true,
-            variables: isTemplate || undefined,
-          });
-          if (literal !== null) sink.warn(value.at, joinPath(path, key), literal);
+          const at = joinPath(path, key);
+          const unread = isSecret(key) && !isTemplate ? unreadVariable(value, at, sink.hasVariable) : null;
+          const literal = literalSubstitution(value, at, { secret: true, variables: isTemplate || undefined });
+          if (unread !== null) sink.problem(value.at, at, unread);
+          else if (literal !== null) sink.warn(value.at, at, literal);
           values.push([key, value.text]);
         } else
           sink.problem(

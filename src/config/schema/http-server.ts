@@ -16,16 +16,19 @@ import {
   SERVERS,
   USER_SOURCE,
 } from './access.ts';
-import { block, named, needRestart, only, optional } from './blocks.ts';
+import { block, named, needless, needRestart, only, optional } from './blocks.ts';
 import { flag, int, size, text, word } from './keys.ts';
 import { TLS_SERVER } from './listeners.ts';
-import { ALWAYS, anyOf, guarding, is, never } from './when.ts';
+import { ALWAYS, anyOf, demanding, guarding, is, never } from './when.ts';
 
 const ASKS_PASSWORD = guarding(
   anyOf('without auth_type = basic', [is('auth_type', 'basic'), is('metrics.auth', 'basic')]),
   'no_auth asks for no login, and jwt accepts only tokens',
 );
-const VERIFIES = guarding(is('verify_peer', true), 'no client is asked for a certificate');
+const VERIFIES = demanding(
+  is('verify_peer', true),
+  'no client is asked for a certificate; write that, or remove this key',
+);
 const HTTPS_SERVER = {
   enable: flag({ default: true, text: 'Whether the server speaks HTTPS.', when: ALWAYS, access: CLOSES }),
   ...TLS_SERVER,
@@ -94,7 +97,9 @@ export const HTTP_SERVER = optional(
     auth_type: word(['basic', 'no_auth', 'jwt'], {
       default: 'basic',
       restart: true,
-      text: 'How requests are authenticated.',
+      text:
+        'How requests are authenticated. With basic and no user, everybody on this machine is an admin, ' +
+        'but only while MQTT is open to them too. no_auth: they always are.',
       when: ALWAYS,
       access: restriction((_, b) => b === 'no_auth'),
     }),
@@ -110,8 +115,9 @@ export const HTTP_SERVER = optional(
               when: ALWAYS,
             }),
           },
-          { unknown: 'warn', text: 'The public key.' },
+          { unknown: 'guard', text: 'The public key.' },
         ),
+        private: needless('the gateway issues no tokens', 'block'),
         issuer: text({
           default: null,
           text: 'Required value of the claim iss.',
@@ -121,13 +127,13 @@ export const HTTP_SERVER = optional(
         }),
         audience: text({
           default: null,
-          text: 'Value that the claim aud must contain.',
+          text: 'Value that the claim aud must contain. Absent = tokens with that claim are refused.',
           example: 'tidegate',
           when: ALWAYS,
           access: OPTIONAL_CHECK,
         }),
       },
-      { unknown: 'warn', text: 'For auth_type = jwt.', when: guarding(is('auth_type', 'jwt')) },
+      { unknown: 'guard', text: 'For auth_type = jwt.', when: guarding(is('auth_type', 'jwt')) },
     ),
     limit_conn: int({
       default: 32,
@@ -152,5 +158,5 @@ export const HTTP_SERVER = optional(
     tls: optional(needRestart(HTTPS_SERVER), { unknown: 'error', text: 'Serve HTTPS.', access: OPTIONAL_CHECK }),
     enable: flag({ default: true, restart: true, text: 'Whether the HTTP server runs.', when: ALWAYS, access: OPENS }),
   },
-  { unknown: 'warn', text: 'Web console and REST API. Off without this block.', access: SERVERS },
+  { unknown: 'guard', text: 'Web console and REST API. Off without this block.', access: SERVERS },
 );

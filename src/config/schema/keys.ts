@@ -9,7 +9,7 @@ import { isNull, type ScalarNode } from '../text/node.ts';
 import type { TreeValue } from '../tree.ts';
 import { formatDuration, formatSize, parseDuration, parseSize, RETENTION_UNITS } from '../values.ts';
 import { type Key, type KeyDoc, kindOf, type Quantity, required } from './key.ts';
-import { literalSubstitution, type TextUse } from './substitution.ts';
+import { literalSubstitution, type TextUse, unreadVariable } from './substitution.ts';
 
 interface Common<T> extends TextUse, Pick<KeyDoc, 'when' | 'access' | 'notation' | 'file' | 'fileOf'> {
   readonly text: string;
@@ -59,6 +59,8 @@ function scalar<T, D>(
       if (isNull(node)) return this.missing(node.at, path, sink);
       if (node.kind !== 'scalar')
         return sink.problem(node.at, path, phrase('expectedNotKind', { what, kind: kindOf(node) }));
+      const unread = secret && !options.variables ? unreadVariable(node, path, sink.hasVariable) : null;
+      if (unread !== null) return sink.problem(node.at, path, unread);
       const value = parse(node);
       const doubts = [oddText(node.text), literalSubstitution(node, path, options)].filter((doubt) => doubt !== null);
       const refuse = (why: string): undefined => sink.problem(node.at, path, [why, ...doubts].join(': '));

@@ -28,6 +28,7 @@ import {
   ALWAYS,
   anyOf,
   type Condition,
+  demanding,
   guarding,
   is,
   isNot,
@@ -104,9 +105,9 @@ function ownOrShared(key: string, unmet: string): Condition {
   return { unmet, holds: (scope) => isOn(scope.value(key)) || (shares(scope) && isOn(scope.value(`ssl.own.${key}`))) };
 }
 
-const ASKS_PEER = guarding(
+const ASKS_PEER = demanding(
   anyOf('without verify_peer = true', [ownOrShared('verify_peer', ''), ownOrShared('fail_if_no_peer_cert', '')]),
-  'no peer is asked for a certificate',
+  'no peer is asked for a certificate; write verify_peer = true, or remove this key',
 );
 
 const BY_LOGIN: Condition = {
@@ -442,7 +443,7 @@ export const PROXY_FROM = {
       'Addresses and networks that may connect with that header; ' +
       'other connections are closed before anything is read. Empty = any.',
     example: ['10.0.0.0/8'],
-    when: guarding(is('proxy_protocol', true)),
+    when: demanding(is('proxy_protocol', true), 'every address could connect; write that, or remove this key'),
     access: ALLOW_LIST,
   }),
 };
@@ -503,7 +504,8 @@ export const ORIGINS = {
   origins: list(text({ text: 'Origin.', check: checkOrigin }), {
     single: true,
     text:
-      'Origins of web pages that may connect. Empty = the same host, any port; "*" = any origin; ' +
+      'Origins of web pages that may connect. Empty = the same host, any port; without a login, ' +
+      'a page that comes to loopback must be named by an address, localhost or the host name. "*" = any origin; ' +
       'a bare host = http and https on any port. Non-browser clients send no Origin header and are not checked.',
     example: ['https://panel.example'],
     when: ALWAYS,
@@ -603,28 +605,28 @@ export const UNIX = {
   ...LISTENER,
 };
 const KINDS = {
-  tcp: group(TCP, { unknown: 'warn', example: 'second', text: 'MQTT over TCP.', access: SERVERS }),
+  tcp: group(TCP, { unknown: 'guard', example: 'second', text: 'MQTT over TCP.', access: SERVERS }),
   ssl: group(SSL, {
-    unknown: 'warn',
+    unknown: 'guard',
     example: 'second',
     text: 'MQTT over TLS; requires keyfile and certfile.',
     access: SERVERS,
   }),
-  ws: group(WS, { unknown: 'warn', example: 'second', text: 'MQTT over WebSocket.', access: SERVERS }),
+  ws: group(WS, { unknown: 'guard', example: 'second', text: 'MQTT over WebSocket.', access: SERVERS }),
   wss: group(WSS, {
-    unknown: 'warn',
+    unknown: 'guard',
     example: 'second',
     text: 'MQTT over WebSocket and TLS; without keyfile and certfile, those of listeners.ssl are used.',
     access: SERVERS,
   }),
-  unix: group(UNIX, { unknown: 'warn', example: 'second', text: 'MQTT over a Unix socket.', access: SERVERS }),
+  unix: group(UNIX, { unknown: 'guard', example: 'second', text: 'MQTT over a Unix socket.', access: SERVERS }),
 };
 export const LISTENER_KINDS = Object.freeze(Object.keys(KINDS)) as readonly (keyof typeof KINDS)[];
 
 export const LISTENERS = block(
   { ...KINDS, quic: ignored('QUIC listeners are not supported', 'block') },
   {
-    unknown: 'warn',
+    unknown: 'guard',
     text: 'MQTT listeners. Without this block, tcp on 127.0.0.1:1883; with it, only the listeners it lists.',
   },
 );

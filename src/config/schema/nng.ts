@@ -4,7 +4,7 @@
 
 import { spScheme } from '../../base/net/sp-url.ts';
 import { bindHostProblem, checkNngUrl, checkTopicName } from '../values.ts';
-import { ADDRESS, FILE_MODE, GRANT_LIST, HARMLESS, OPENS, RESTRICTION, SERVERS } from './access.ts';
+import { ADDRESS, FILE_MODE, GRANT_LIST, HARMLESS, OPENS, ordered, RESTRICTION, SERVERS } from './access.ts';
 import { allOnly, block, list, named, only, optional, withAccess } from './blocks.ts';
 import { checkRuleFilter, DELIMITER, FALLBACK, FRAME, HAS_TOPIC, QOS, TAG, TRACE } from './bridge-rule.ts';
 import type { Key } from './key.ts';
@@ -19,6 +19,7 @@ import {
   anyOf,
   type Condition,
   conditionsOf,
+  demanding,
   guarding,
   is,
   isNot,
@@ -188,9 +189,12 @@ const LISTENS = guarding(
   isNot('mode', 'dial'),
   'a bridge that dials checks its peer with ca, verify and servername, and shows cert and key',
 );
-const DIALS = guarding(
-  isNot('mode', 'listen'),
-  'a bridge that listens checks its peers with cacertfile, verify_peer = true and fail_if_no_peer_cert = true',
+const PEER_CHECK = 'a bridge that listens checks its peers with cacertfile and verify_peer = true';
+const DIALS = guarding(isNot('mode', 'listen'), PEER_CHECK);
+/** `verify = false` shows that nobody relies on a check. */
+const CHECKS_PEER = demanding(
+  anyOf(DIALS.unmet, [DIALS, isSet('verify_peer', 'fail_if_no_peer_cert'), is('verify', false)]),
+  PEER_CHECK,
 );
 
 /** A bridge that dials also takes the server's name for a file, unless it has the client's. */
@@ -214,6 +218,16 @@ const TLS = {
   ...allOnly(DIALS, TLS_CLIENT),
   ...allOnly(LISTENS, TLS_SERVER),
   verify_peer: only({ ...LISTENS, evenAtDefault: true }, TLS_SERVER.verify_peer),
+  ca: only([CHECKS_PEER, DIALS], TLS_CLIENT.ca),
+  verify: only([{ ...CHECKS_PEER, evenAtDefault: true }, DIALS], TLS_CLIENT.verify),
+  // An NNG peer has no other login.
+  fail_if_no_peer_cert: flag({
+    default: null,
+    text: 'Refuse peers that send no certificate. Absent = as verify_peer.',
+    example: true,
+    when: LISTENS,
+    access: ordered(true, null, false),
+  }),
   keyfile: eitherName('keyfile', 'key'),
   certfile: eitherName('certfile', 'cert'),
   cacertfile: eitherName('cacertfile', 'ca'),
@@ -288,7 +302,7 @@ const NNG_COMMON = {
     text:
       'TLS for tls+tcp and wss URLs. With mode listen: keyfile, certfile, cacertfile, verify_peer. ' +
       'With mode dial: ca, cert, key, verify, servername.',
-    when: guarding(hasScheme('tls+tcp', 'wss')),
+    when: demanding(hasScheme('tls+tcp', 'wss'), 'frames would be sent in clear; change the URL, or remove this block'),
   }),
 };
 function socketFile(url: string, scope: KeyScope): string | null {

@@ -6,7 +6,7 @@ import { maskUrl } from '../../base/net/url.ts';
 import { STORE_LOCATION } from './access.ts';
 import { block, withAccess } from './blocks.ts';
 import { duration, flag, masked, size, text, word } from './keys.ts';
-import { ALWAYS, is, isSet, isUnset, WITH_STORE } from './when.ts';
+import { ALWAYS, demanding, is, isSet, isUnset, WITH_STORE } from './when.ts';
 
 function checkUrl(url: string): string | null {
   const parsed = url === '' ? null : parsePostgresUrl(url);
@@ -18,6 +18,8 @@ function checkName(name: string): string | null {
     ? null
     : 'up to 100 letters, digits, dots, dashes and underscores expected';
 }
+
+const NO_STORE = 'nothing would be stored; add path = "data/tidegate.db", or write enable = false';
 
 export const PERSISTENCE = block(
   {
@@ -123,5 +125,9 @@ export const PERSISTENCE = block(
       when: isUnset('url'),
     }),
   },
-  { unknown: 'error', text: 'Storage for sessions, queued and retained messages across restarts.', when: WITH_STORE },
+  {
+    unknown: 'error',
+    text: 'Storage for sessions, queued and retained messages across restarts.',
+    when: demanding(WITH_STORE, NO_STORE),
+  },
 );

@@ -13,7 +13,7 @@ import { TLS_CLIENT } from './listeners.ts';
 import { PROXY_URL } from './outbound.ts';
 import { REMOTE_PRESET_NAMES, withRemotePreset } from './preset.ts';
 import { CONFLATE, PRIORITY, QUEUE } from './queue.ts';
-import { ALWAYS, anyOf, guarding, is, isNot, isSet, isUnset, never, where } from './when.ts';
+import { ALWAYS, anyOf, demanding, guarding, is, isNot, isSet, isUnset, never, where } from './when.ts';
 
 const HEX = /^(?:[0-9a-f]{2}){1,256}$/i;
 const BASE64 = /^[A-Za-z0-9+/]{16,}={0,2}$/;
@@ -24,6 +24,7 @@ const SECURE_SERVER = where(
   'without a server that begins with tls+mqtt-tcp://, mqtts:// or wss://',
   isSecure,
 );
+const IN_CLEAR = 'everything would be sent in clear; change the scheme of server, or write ssl.enable = false';
 const CERTIFICATES = isUnset('psk');
 const VERIFIES = [CERTIFICATES, guarding(is('verify_peer', true))];
 const ALWAYS_ON = never('here: it is always on');
@@ -311,7 +312,7 @@ const BRIDGE = block(
           when: where<string>('server', 'with wss://', (server) => !server.startsWith('wss:')),
         }),
       },
-      { unknown: 'warn', text: 'TLS to the remote broker.', when: guarding(SECURE_SERVER) },
+      { unknown: 'guard', text: 'TLS to the remote broker.', when: demanding(SECURE_SERVER, IN_CLEAR) },
     ),
     tcp: block(
       {

@@ -9,6 +9,10 @@ const SUBSTITUTION = /\$\{\??([A-Za-z_][\w.-]{0,100})\}/g;
 /** A topic, a path or a name. A URL or a header may hold credentials, so it is not repeated in a warning. */
 const SHOWABLE = /^[\w/+#.?{}$-]{1,100}$/;
 
+/** How shells, Windows and other programs refer to a variable, as a whole value or as its last word. */
+const VARIABLE = /(?:^|\s)(?:\$([A-Za-z_]\w*)|%([A-Za-z_]\w*)%|\$?\{env[.:]([A-Za-z_]\w*)\})$/;
+const ONLY_SUBSTITUTION = /^\$\{\??([A-Za-z_]\w*)\}$/;
+
 /** Placeholders of the gateway or of other brokers, which notation.ts explains. */
 const PLACEHOLDERS: readonly string[] = ['clientid', 'client_id', 'username', 'topic'];
 
@@ -32,6 +36,27 @@ export function literalSubstitution(
   if (isToml(at.file)) return `\${...} is not substituted in TOML; ${environmentAdvice(path)}`;
   const working = secret || !SHOWABLE.test(text) ? `"text"\${NAME}"text"` : `"${opened}"`.replaceAll('""', '');
   return `\${...} is not substituted inside quotes; write ${working}`;
+}
+
+/**
+ * The error about a secret that names a variable instead of having its value; null if it does not. Anybody could
+ * guess such a secret. A password may begin with `$` by chance, so most forms count only if that variable is set.
+ */
+export function unreadVariable(
+  { text, at }: ScalarNode,
+  path: string,
+  isSet: (name: string) => boolean,
+): string | null {
+  const names = [
+    ...(VARIABLE.exec(text)?.slice(1) ?? []),
+    ...[...text.matchAll(SUBSTITUTION)].map((found) => found[1]),
+  ];
+  const name = ONLY_SUBSTITUTION.exec(text)?.[1] ?? names.find((one) => one !== undefined && isSet(one));
+  if (name === undefined) return null;
+  const fault = `this text would be the secret itself, since the variable ${name} is not read here`;
+  // The environment and --set are literal by design, so only a reference that a unit or script left unexpanded counts.
+  if (at.line === 0) return text.replaceAll(/[$%{}]/g, '') === name ? `${fault}; give its value` : null;
+  return `${fault}; ${isToml(at.file) ? environmentAdvice(path) : `write \${${name}} outside the quotes`}`;
 }
 
 /** Not `--set`, which shows a secret to everybody who can list processes. */

@@ -7,7 +7,7 @@ import { needRestart, optional, pairs } from './blocks.ts';
 import { duration, flag, int, masked, real, text } from './keys.ts';
 import { SECRET_HEADER, TLS_CLIENT } from './listeners.ts';
 import { PROXY_URL } from './outbound.ts';
-import { ALWAYS, guarding, HTTPS, isSet } from './when.ts';
+import { ALWAYS, HTTPS, isSet } from './when.ts';
 
 /** All require a restart: they determine which router is used. */
 const KEYS = needRestart({
@@ -76,7 +76,7 @@ const KEYS = needRestart({
   tls: optional(needRestart(TLS_CLIENT), {
     unknown: 'error',
     text: 'TLS settings for a collector with https://.',
-    when: guarding(HTTPS),
+    when: HTTPS,
   }),
 });
 

@@ -10,7 +10,7 @@ import { checkBind, TLS_CLIENT } from './listeners.ts';
 import { PROXY_URL } from './outbound.ts';
 import { leadsTo, type Targets } from './proxy.ts';
 import { TEMPLATE } from './template.ts';
-import { ALWAYS, anyOf, type Condition, guarding, HTTPS, is, isNot, isSet, strictly, where } from './when.ts';
+import { ALWAYS, anyOf, type Condition, demanding, HTTPS, is, isNot, isSet, strictly, where } from './when.ts';
 
 const BY_HTTP = is('type', 'http', 'consul');
 const HAS_NAMES = anyOf('while every server is given by its address', [
@@ -236,7 +236,7 @@ export const UPSTREAMS = named(
       tls: optional(TLS_CLIENT, {
         unknown: 'error',
         text: 'TLS for connections to the servers.',
-        when: guarding(FOR_STREAMS),
+        when: demanding(FOR_STREAMS, 'datagrams would be sent in clear; remove this block'),
       }),
       proxy_url: only(FOR_STREAMS, PROXY_URL),
       protocol: word(['tcp', 'ws'], {

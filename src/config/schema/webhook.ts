@@ -8,7 +8,7 @@ import { duration, flag, int, masked, text, word } from './keys.ts';
 import { SECRET_HEADER, TLS_CLIENT } from './listeners.ts';
 import { PROXY_URL } from './outbound.ts';
 import { QUEUE } from './queue.ts';
-import { ALWAYS, anyOf, guarding, HTTPS, is, isNot, where } from './when.ts';
+import { ALWAYS, anyOf, HTTPS, is, isNot, where } from './when.ts';
 
 /** NanoMQ, too, accepts more names than it sends. */
 const SENT: readonly string[] = [
@@ -109,7 +109,7 @@ export const WEBHOOK = optional(
     events: list(EVENT, { text: 'Events to send.' }),
     queue: QUEUE,
     proxy_url: PROXY_URL,
-    tls: optional(TLS_CLIENT, { unknown: 'error', text: 'TLS settings for https:// URLs.', when: guarding(HTTPS) }),
+    tls: optional(TLS_CLIENT, { unknown: 'error', text: 'TLS settings for https:// URLs.', when: HTTPS }),
     ssl: ignored('NanoMQ reads these and does not use them; use the block tls', 'block'),
   },
   { unknown: 'warn', text: 'Events sent to an HTTP service. Off without this block.' },

@@ -84,12 +84,17 @@ export function never(unmet: string): Condition {
   return { unmet, holds: () => false };
 }
 
-/** For a key that its writer trusts to keep someone out. */
+/** For a key about who gets in, if the file says plainly why it has no effect, or fewer get in without it. */
 export function guarding(condition: Condition, advice?: string): Condition {
   return { ...condition, weight: 'access', advice };
 }
 
-/** For keys that have always been refused in that case. A new finding is a warning: files that started still start. */
+/** For a key that its writer trusts to keep someone out, if they would get in. `advice` says what mends the file. */
+export function demanding(condition: Condition, advice: string): Condition {
+  return { ...condition, weight: 'error', advice };
+}
+
+/** For any other key whose lack of effect does harm. */
 export function strictly(condition: Condition): Condition {
   return { ...condition, weight: 'error' };
 }
@@ -101,8 +106,9 @@ export const WITH_STORE: Condition = anyOf('without persistence.path or persiste
 ]);
 
 /** For the TLS settings of an HTTP client. */
-export const HTTPS: Condition = where<string>('url', 'without a url that begins with https://', (url) =>
-  url.startsWith('https:'),
+export const HTTPS: Condition = demanding(
+  where<string>('url', 'without a url that begins with https://', (url) => url.startsWith('https:')),
+  'everything would be sent in clear; change the scheme of url, or remove this block',
 );
 
 /** For a key that applies if a field is missing from the payload. */

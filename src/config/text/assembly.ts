@@ -7,7 +7,7 @@ import { MAX_NODES } from './node.ts';
 /** A block takes about half of this while it is read, and one that means something takes more later on. */
 const BLOCK_BYTES = 2048;
 
-export function placeOf({ file, line, column }: Position): string {
+function placeOf({ file, line, column }: Position): string {
   return `${file}:${line}:${column}`;
 }
 
@@ -20,7 +20,7 @@ export class Assembly {
   private nodes = 0;
   private blocksLeft = getHeapStatistics().heap_size_limit / BLOCK_BYTES;
 
-  /** @param ignored the resets that hide nothing outside their own braces or file: config/resets.ts */
+  /** @param ignored the resets that hide nothing outside their own braces or file, for config/resets.ts to compare */
   constructor(ignored: ReadonlySet<string> = new Set(), resets = new Map<string, Position>()) {
     this.ignored = ignored;
     this.resets = resets;

@@ -31,8 +31,6 @@ export interface BlockNode {
   readonly at: Position;
   /** It follows a null or another plain value, so it hides the blocks that it is laid over. */
   readonly replaces?: true;
-  /** Where that value stands, if it is in a file. */
-  readonly resetAt?: Position;
 }
 export type Node = ScalarNode | ListNode | BlockNode;
 

@@ -83,16 +83,16 @@ class Resolver {
       if (value === null) continue;
       if (value.kind !== 'block' && result === null) return value;
       const { at } = field.entries[i];
-      if (value.kind !== 'block') return this.assembly.hides(at) ? this.replacing(result, at) : result;
+      if (value.kind !== 'block') return this.assembly.hides(at) ? this.replacing(result) : result;
       result = result === null ? value : this.merge(value, result);
       if (result.replaces) break;
     }
     return result;
   }
 
-  private replacing<T extends Node | null>(node: T, resetAt?: Position): T | BlockNode {
+  private replacing<T extends Node | null>(node: T): T | BlockNode {
     if (node?.kind !== 'block') return node;
-    return this.sized<BlockNode>({ ...node, replaces: true, ...(resetAt && { resetAt }) }, this.size(node));
+    return this.sized<BlockNode>({ ...node, replaces: true }, this.size(node));
   }
 
   private entry(field: RawField, index: number): Node | null {
@@ -241,7 +241,7 @@ class Resolver {
       const { at, value } = member;
       if (below === undefined || value.kind !== 'block') fields.set(key, member);
       else if (below.kind === 'block') fields.set(key, { at, value: this.merge(below, value) });
-      else fields.set(key, this.assembly.hides(below.at) ? { at, value: this.replacing(value, below.at) } : member);
+      else fields.set(key, this.assembly.hides(below.at) ? { at, value: this.replacing(value) } : member);
     }
     let size = 1;
     for (const member of fields.values()) size += this.size(member.value);

@@ -24,8 +24,10 @@ import { snakeKeys } from '../../base/text/snake-keys.ts';
 import { version } from '../../base/version.ts';
 import type { Engine } from '../../broker/broker.ts';
 import type { Config, HttpServerConfig, MetricsConfig } from '../../config/config.ts';
+import { needsLogin } from '../../config/web-users.ts';
 import type { Proxies } from '../../proxy/proxies.ts';
 import { isAbsent, isInUse } from '../../transport/ports.ts';
+import type { TlsPeers } from '../../transport/tls/peers.ts';
 import type { Common, Degradation, Prepared, Transition } from '../lifecycle.ts';
 import type { AccountsService } from '../optional/accounts.ts';
 import type { ArchiveWiring } from '../optional/archive.ts';
@@ -61,6 +63,9 @@ export interface WebParts extends Common {
   readonly past: () => ArchiveWiring | null;
   readonly sparkplug: SparkplugAccess;
   readonly sites: SitesControl;
+  /** Whether a plugin or the embedding program decides on logins or rights. */
+  readonly hasAccessHooks: boolean;
+  readonly tlsPeers: TlsPeers;
 }
 
 /** The settings without http_server. The API then has no address and no users, and admin/sites limits requests. */
@@ -276,7 +281,8 @@ export class Web {
         loginsFile: first === null ? null : loginsPath(current.config),
         sparkplug: this.parts.sparkplug,
         sites: this.parts.sites,
-        httpsContext: async (tls) => (await import('../../transport/tls/https.ts')).httpsContext(tls),
+        httpsContext: async (tls) =>
+          (await import('../../transport/tls/https.ts')).httpsContext(tls, this.parts.tlsPeers),
         past: () => this.parts.past()?.control() ?? null,
         documents: documentSchemas,
         listening,
@@ -284,15 +290,21 @@ export class Web {
         overload: this.parts.overload,
         degraded: this.parts.faults,
         cluster: this.parts.cluster,
-        settings: () =>
-          first === null
-            ? UNBOUND
-            : { ...httpSettings(first, this.last ?? first), maxMessageBytes: current.config.mqtt.maxPacketSize },
+        settings: () => (first === null ? UNBOUND : this.settings(first)),
         matchesHash,
         makeHash,
       },
       processMetrics,
     );
+  }
+
+  private settings(first: HttpServerConfig): HttpSettings {
+    const { current, hasAccessHooks } = this.parts;
+    return {
+      ...httpSettings(first, this.last ?? first),
+      maxMessageBytes: current.config.mqtt.maxPacketSize,
+      needsLogin: hasAccessHooks || needsLogin(current.config),
+    };
   }
 
   private proxyViews(): JsonObject[] {

@@ -6,12 +6,14 @@ import { LogFile } from '../../base/log/log-file.ts';
 import type { Engine } from '../../broker/broker.ts';
 import type { ProxyConfig } from '../../config/config.ts';
 import type { Proxies } from '../../proxy/proxies.ts';
+import type { TlsPeers } from '../../transport/tls/peers.ts';
 import type { Addresses } from '../addresses.ts';
 import type { Common, Part, Prepared, Transition } from '../lifecycle.ts';
 import { proxyTransports } from '../transports.ts';
 
 export interface ProxiesParts extends Common {
   readonly addresses: Addresses;
+  readonly tlsPeers: TlsPeers;
   readonly broker: () => Engine;
   readonly access: () => AccessControl;
 }
@@ -58,14 +60,14 @@ export class ProxiesPart implements Part {
   /** Without a proxy or pool yet. */
   private async make(): Promise<Proxies> {
     const { Proxies } = await import('../../proxy/proxies.ts');
-    const { clock, log, metrics, addresses, broker, access } = this.parts;
+    const { clock, log, metrics, addresses, tlsPeers, broker, access } = this.parts;
     const transports = proxyTransports();
     const { ports } = addresses;
     return new Proxies({
       clock,
       log,
       metrics,
-      transports: { ...transports, listen: (at, options) => transports.listen(at, { ...options, ports }) },
+      transports: { ...transports, listen: (at, options) => transports.listen(at, { ...options, ports, tlsPeers }) },
       local: (connection, proxy, connectTimeoutMs) => {
         if (this.parts.cluster?.role === 'standby') return connection.destroy();
         const name = `proxy.${proxy}`;

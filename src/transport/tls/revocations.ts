@@ -5,6 +5,7 @@
 import { constants, type KeyObject, type VerifyKeyObjectInput, verify, X509Certificate } from 'node:crypto';
 import { isListExpiring } from '../../base/expiry.ts';
 import { booleanOf, children, type Der, readDer, readTime, timeTag } from './der.ts';
+import type { CertificateId } from './peers.ts';
 
 /** More certificates than any real chain has. */
 const MOST_SENT = 16;
@@ -48,10 +49,8 @@ interface List {
   verified: boolean;
 }
 
-interface Certificate {
+interface Certificate extends CertificateId {
   readonly x509: X509Certificate;
-  readonly serial: string;
-  readonly issuer: string;
   readonly subject: string;
 }
 
@@ -82,6 +81,18 @@ export class Revocations {
     }
   }
 
+  /** Whether a list names a certificate of a connected peer, or an authority above it. The dates do not count. */
+  revokes(chain: readonly CertificateId[]): boolean {
+    const all = new Set(chain);
+    for (const one of all) {
+      if (this.lists.some((list) => names(list, one))) return true;
+      // Where two authorities have one name, only a signature would tell which is meant; the next handshake checks it.
+      const issuers = this.authorities.filter(({ subject }) => subject === one.issuer);
+      if (issuers.length === 1) all.add(issuers[0]);
+    }
+    return false;
+  }
+
   private judge(peer: X509Certificate, resumed: boolean, nowMs: number): string | null {
     const leaf = certificateOf(peer);
     const sent: Certificate[] = [];
@@ -97,6 +108,20 @@ export class Revocations {
     const issuers = known.filter((issuer) => signed(issuer, leaf));
     return this.lists.some((list) => covers(list, leaf, issuers, resumed, nowMs)) ? null : 'tls-crl';
   }
+}
+
+/** The certificates of a peer, for Revocations.revokes(). */
+export function chainOf(peer: X509Certificate): CertificateId[] {
+  const chain: CertificateId[] = [];
+  try {
+    for (let one = peer as X509Certificate | undefined; one && chain.length <= MOST_SENT; one = one.issuerCertificate) {
+      const { issuer, serial } = certificateOf(one);
+      chain.push({ issuer, serial });
+    }
+  } catch {
+    // A peer may send further certificates that OpenSSL has not needed, and that cannot be read.
+  }
+  return chain;
 }
 
 export interface ListPeriod {
@@ -182,7 +207,7 @@ function shortNameOf(name: string): string {
   return (value?.body.toString() ?? '').replace(/\p{C}/gu, '');
 }
 
-function names(list: List, certificate: Certificate): boolean {
+function names(list: List, certificate: CertificateId): boolean {
   return list.issuer === certificate.issuer && list.serials.has(certificate.serial);
 }
 

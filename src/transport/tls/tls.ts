@@ -17,9 +17,10 @@ import type { Bound, CertificateFacts, Listener, TlsInfo, TlsServerOptions } fro
 import { revocationsOf, serverMaterial, sessionContextOf, tlsInfo, verifiesPeers } from './certificate.ts';
 import { certificateFacts } from './examine.ts';
 import { HandshakePacer } from './handshake-pacer.ts';
+import type { PeerJudge, PeerProof, TlsPeers } from './peers.ts';
 import { readPskFile } from './psk.ts';
 import { cipherHint, failureReason, pskHint, verifyReason } from './reason.ts';
-import type { Revocations } from './revocations.ts';
+import { chainOf, type Revocations } from './revocations.ts';
 import { staplerOf } from './staple.ts';
 
 export interface TlsListenerOptions extends TcpListenerOptions {
@@ -28,6 +29,7 @@ export interface TlsListenerOptions extends TcpListenerOptions {
   readonly names?: Names;
 }
 
+type UsedKey = Extract<PeerProof, { readonly key: Buffer }>;
 type Names = ReadonlyMap<string, TlsServerOptions>;
 
 const NO_NAMES: Names = new Map();
@@ -41,6 +43,7 @@ export class TlsDoor {
   private readonly server: TlsSource<Server>;
   private readonly timeoutMs: number;
   private readonly next: (handshake: Handshake, socket: TLSSocket, info: TlsInfo) => void;
+  private readonly peers: TlsPeers | undefined;
   /** Pending handshakes, by underlying socket. */
   private readonly under = new WeakMap<object, Handshake>();
   /** The certificates of peers whose sockets Node.js closes itself; see noteCertificate(). */
@@ -54,7 +57,9 @@ export class TlsDoor {
     names: Names,
     timeoutMs: number,
     next: (handshake: Handshake, socket: TLSSocket, info: TlsInfo) => void,
+    peers?: TlsPeers,
   ) {
+    this.peers = peers;
     this.timeoutMs = timeoutMs;
     this.next = next;
     this.server = new TlsSource([tls, ...names.values()], () => this.build(tls, names));
@@ -101,7 +106,7 @@ export class TlsDoor {
       named.push(material.cert);
       contexts.set(name.toLowerCase(), createSecureContext({ ...material, sessionIdContext }));
     }
-    const identities = tls.psk ? new WeakMap<object, string>() : null;
+    const identities = tls.psk ? new WeakMap<object, UsedKey>() : null;
     const own = serverMaterial(tls, named);
     const keyType = tls.psk ? undefined : new X509Certificate(String(own.cert)).publicKey.asymmetricKeyType;
     const server = createServer({
@@ -141,7 +146,7 @@ export class TlsDoor {
     socket: TLSSocket,
     tls: TlsServerOptions,
     revocations: Revocations | null,
-    identities: WeakMap<object, string> | null,
+    identities: WeakMap<object, UsedKey> | null,
   ): void {
     const handshake = this.handshakeOf(socket);
     if (handshake === undefined || handshake.over) {
@@ -154,9 +159,12 @@ export class TlsDoor {
     // Not earlier: many small TLS libraries cannot join a handshake message that is split over records.
     if (tls.maxRecordSize) socket.setMaxSendFragment(tls.maxRecordSize);
     if (identities !== null) {
-      const pskIdentity = identities.get(socket);
-      if (pskIdentity === undefined) handshake.fail('tls-psk');
-      else this.next(handshake, socket, { ...tlsInfo(socket, null, false), pskIdentity });
+      const used = identities.get(socket);
+      if (used === undefined) handshake.fail('tls-psk');
+      else {
+        this.peers?.add(socket, tls, used);
+        this.next(handshake, socket, { ...tlsInfo(socket, null, false), pskIdentity: used.identity });
+      }
       return;
     }
     const peer = verifiesPeers(tls) ? (this.shown.get(socket) ?? socket.getPeerX509Certificate()) : undefined;
@@ -169,6 +177,7 @@ export class TlsDoor {
       handshake.fail(verifyReason(String(socket.authorizationError)), factsOf(peer), weakChainHint(socket, peer));
     else if (typeof refusal === 'string') handshake.fail(refusal, factsOf(peer));
     else {
+      if (peer !== undefined) this.peers?.add(socket, tls, { chain: chainOf(peer) });
       const name: unknown = Reflect.get(socket, 'servername');
       this.next(handshake, socket, tlsInfo(socket, typeof name === 'string' && name !== '' ? name : null, shown));
     }
@@ -200,15 +209,24 @@ export class TlsDoor {
   }
 }
 
+/** Judges connected peers by the files of a server as they are now. Throws TRANSPORT-TLS if those are unusable. */
+export function peerJudge(tls: TlsServerOptions): PeerJudge {
+  const keys = tls.psk ? readPskFile(tls.psk.file) : null;
+  const revocations = revocationsOf(tls);
+  const revokes = (proof: PeerProof): boolean =>
+    'key' in proof ? keys?.get(proof.identity)?.equals(proof.key) !== true : revocations?.revokes(proof.chain) === true;
+  return { tls, revokes };
+}
+
 /** Server options that look up the key for an identity. Throws TRANSPORT-TLS if the file is unusable. */
-function pskServer(psk: NonNullable<TlsServerOptions['psk']>, identities: WeakMap<object, string>): TlsOptions {
+function pskServer(psk: NonNullable<TlsServerOptions['psk']>, identities: WeakMap<object, UsedKey>): TlsOptions {
   const keys = readPskFile(psk.file);
   return {
     pskIdentityHint: psk.hint ?? undefined,
     pskCallback: (socket, identity) => {
       const key = keys.get(identity);
       if (key === undefined) return null;
-      identities.set(socket, identity);
+      identities.set(socket, { identity, key });
       return key;
     },
   };
@@ -257,8 +275,12 @@ class TlsListener implements Listener {
 
   async start(): Promise<Bound[]> {
     const { tls, names = NO_NAMES, handshakeTimeoutMs, host, port } = this.options;
-    this.door = new TlsDoor(tls, names, handshakeTimeoutMs, (handshake, socket, info) =>
-      this.take(handshake, socket, info),
+    this.door = new TlsDoor(
+      tls,
+      names,
+      handshakeTimeoutMs,
+      (handshake, socket, info) => this.take(handshake, socket, info),
+      this.options.tlsPeers,
     );
     return boundAs('tls', await this.acceptor.bindHost(bareHost(host), port));
   }

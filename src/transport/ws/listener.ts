@@ -2,9 +2,12 @@
 // Sockets come from acceptor.ts; an unbound HTTP server parses the request, and connection.ts handles the frames. A bad
 // request is answered, counted and closed. Source: RFC 6455 sections 4.2 and 5, MQTT 5.0 section 6.
 import type { Server as HttpServer, IncomingMessage } from 'node:http';
-import type { Socket } from 'node:net';
+import { isIP, type Socket } from 'node:net';
+import { hostname } from 'node:os';
 import { systemClock } from '../../base/clock.ts';
+import { isForwarded } from '../../base/net/forwarded.ts';
 import { abortPipeline } from '../../base/net/http-abort.ts';
+import { isLoopback } from '../../base/net/networks.ts';
 import { Acceptor } from '../acceptor.ts';
 import type { Handshake } from '../handshake.ts';
 import { LINGER_MS, StreamConnection } from '../stream.ts';
@@ -77,8 +80,12 @@ class WsListener implements Listener {
     const { default: http } = await import('node:http');
     if (tls !== undefined) {
       const { TlsDoor } = await import('../tls/tls.ts');
-      this.door = new TlsDoor(asHttps(tls), names, handshakeTimeoutMs, (handshake, socket, info) =>
-        this.request(handshake, socket, info),
+      this.door = new TlsDoor(
+        asHttps(tls),
+        names,
+        handshakeTimeoutMs,
+        (handshake, socket, info) => this.request(handshake, socket, info),
+        this.options.tlsPeers,
       );
     }
     this.http = http.createServer({ maxHeaderSize: HEAD_BYTES, requireHostHeader: false });
@@ -159,8 +166,18 @@ class WsListener implements Listener {
     const { origins = null } = this.options;
     const { origin, host = '' } = request.headers;
     if (origin === undefined) return true;
-    if (origins === null) return isSameHost(origin, host);
+    if (origins === null) return isSameHost(origin, host) && !this.mayBeRebound(request, origin);
     return origins.includes('*') || origins.includes(origin) || isFromHost(origin, origins);
+  }
+
+  /**
+   * DNS rebinding: a foreign page points its own name at 127.0.0.1, and is then of the same host. Such a page has no
+   * password, cannot pass the check of a certificate, and cannot set the headers of a web server.
+   */
+  private mayBeRebound({ socket, headers }: IncomingMessage, origin: string): boolean {
+    const { tls, proxyProtocol, needsLogin } = this.options;
+    if (tls !== undefined || proxyProtocol || needsLogin?.() || isForwarded(headers)) return false;
+    return isLoopback((socket.localAddress ?? '').replace('::ffff:', '')) && !isOwnName(new URL(origin).hostname);
   }
 
   /** Sends an HTTP error, counts it, and closes the socket even if the peer does not. */
@@ -208,6 +225,12 @@ function isSameHost(origin: string, host: string): boolean {
   const here = `http://${host}`;
   if (host === '' || !URL.canParse(origin) || !URL.canParse(here)) return false;
   return new URL(origin).hostname === new URL(here).hostname;
+}
+
+/** Whether the name is one that no foreign name server decides on. */
+function isOwnName(name: string): boolean {
+  const own = hostname().toLowerCase();
+  return isIP(bareHost(name)) !== 0 || /(?:^|\.)localhost$/.test(name) || name === own || name === `${own}.local`;
 }
 
 /** Whether the origin matches a bare host in `origins`: any scheme, and any port unless one is given. */

@@ -142,7 +142,7 @@ describe('a server without credentials', () => {
   test('lets everybody on loopback in as admin', async () => {
     const { server } = await stage({ users: [] });
     const reply = await ask(server.port, 'GET', '/api/v4/me', { user: null });
-    expect(reply.json.data).toEqual({ username: 'local', role: 'admin', via: 'open', csrf: null });
+    expect(reply.json.data).toEqual({ username: 'local', role: 'admin', via: 'open', csrf: null, can_keep: false });
   });
 
   test('refuses a Host that names another machine', async () => {
@@ -219,7 +219,7 @@ describe('sessions', () => {
     const made = await stage();
     const { cookie, csrf } = await login(made);
     const reply = await ask(made.server.port, 'GET', '/api/v4/me', { user: null, headers: { cookie } });
-    expect(reply.json.data).toEqual({ username: 'admin', role: 'admin', via: 'session', csrf });
+    expect(reply.json.data).toEqual({ username: 'admin', role: 'admin', via: 'session', csrf, can_keep: false });
   });
 
   test('a change needs the token of the session too', async () => {

@@ -37,7 +37,7 @@ beforeAll(async () => {
   gateway = await testGateway(`listeners.tcp { bind = "127.0.0.1:0" }
 persistence { path = "${folder}/store.db" }
 auth { allow_anonymous = true, password { a = b }, dynamic_security { enable = true, file = "${folder}/ds.json" } }
-http_server { ip_addr = "127.0.0.1", port = 0 }
+http_server { ip_addr = "127.0.0.1", port = 0, auth_type = no_auth }
 bridges.nng {
   pub.out { enable = true, pub_url = "tcp://127.0.0.1:0", forwards = [ { local_topic = "sensor/#" } ] }
   pair.both { enable = true, pair_url = "inproc://both", forwards = [ { local_topic = "b" } ] }

@@ -78,7 +78,7 @@ test('a body with only the required members is not refused for a missing one', a
   const { messages, stop } = await testGateway(`listeners.tcp.bind = "127.0.0.1:0"
     persistence.path = "${data}/store.db"
     auth.dynamic_security { enable = true, file = "${data}/accounts.json" }
-    http_server { ip_addr = "127.0.0.1", port = 0 }`);
+    http_server { ip_addr = "127.0.0.1", port = 0, auth_type = no_auth }`);
   onTestFinished(stop);
   const base = `http://${messages.find(({ id }) => id === 'GW-READY')?.fields?.http}`;
   const api = (await (await fetch(`${base}/openapi.json`)).json()) as Description;

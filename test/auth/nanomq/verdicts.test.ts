@@ -55,14 +55,20 @@ const EXCUSES: readonly (readonly [RegExp, (visitor: Visitor, allowed: string) =
   [/a \/ in that name/, ({ clientId, username }) => `${clientId}${username}`.includes('/')],
   [/judges \$share/, (_, allowed) => allowed.startsWith('$share/')],
   [/refuses the filter a\/#/, (_, allowed) => allowed.includes('#>')],
-  [/only \w+ counts|match no client|means every topic|only to superusers/, () => true],
+  [/only \w+ counts|match no client|means every topic/, () => true],
 ];
 
 test('nothing gets through unannounced that NanoMQ refuses', async () => {
   const silent: string[] = [];
   let [refusals, unwarned] = [0, 0];
   for (const { auth, visitors } of FACTS) {
-    const { control, warnings } = await open(auth);
+    const opened = await open(auth).catch((error: Error) => {
+      // A file that is refused lets nothing through.
+      expect(error.message).toMatch(/auth\.no_match: |only superusers/);
+      return null;
+    });
+    if (opened === null) continue;
+    const { control, warnings } = opened;
     for (const theirs of visitors) {
       const ours = await ask(control, theirs);
       if (!theirs.connects) refusals++;

@@ -91,7 +91,7 @@ test('the copy of a stopped store forgets the packet ids that clients will use a
 });
 
 test('a gateway whose control socket is out of reach is asked at its http_server', async () => {
-  const plant = await Plant.create(`${CONF}http_server { ip_addr = "127.0.0.1", port = ${await freePort()} }`);
+  const plant = await Plant.create(`${CONF}http_server { auth_type = no_auth, port = ${await freePort()} }`);
   await plant.start();
   await plant.publish('1');
   const env = { TIDEGATE_RUN: tempFolder(), TIDEGATE_URL: 'http://127.0.0.1:1' };

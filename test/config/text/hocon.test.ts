@@ -417,7 +417,7 @@ describe('a substitution inside quotes', () => {
   });
 
   test('is told apart from the variables that the gateway fills in', () => {
-    const rule = (topic: string): string => `auth.acl.rules = [{ permit = allow, topics = ["${topic}"] }]`;
+    const rule = (topic: string): string => `auth.acl.rules = [{ permit = deny, topics = ["${topic}"] }]`;
     expect(literal(rule('${username}/${clientid}'))).toEqual([]);
     expect(literal(rule('${BOX}/${clientid}'))[0]).toContain('write ${BOX}"/${clientid}"');
     expect(literal('upstreams.u { servers = [{ addr = "127.0.0.1:1" }], hash_key = "${sni}" }')).toEqual([]);

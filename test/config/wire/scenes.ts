@@ -123,7 +123,8 @@ const LISTENERS: readonly Scene[] = [
       'enable = false',
     ],
     conf: (keys) =>
-      `${OPEN}\nlisteners.ssl { ${keys.includes('keyfile') ? TLS.replace('keyfile = "<key>", ', '') : TLS}, ${keys} }`,
+      `${OPEN}\nlisteners.ssl { ${keys.includes('keyfile') ? TLS.replace('keyfile = "<key>", ', '') : TLS}
+        ${keys.includes('verify_peer') ? '' : 'verify_peer = false,'} ${keys} }`,
     look: async (stage) => ({
       'without a certificate': (await stage.join({}, 'tls')).outcome,
       'with a certificate': (await stage.join({}, 'certificate')).outcome,

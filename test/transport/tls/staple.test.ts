@@ -26,7 +26,7 @@ describe.skipIf(!hasOpenssl())('a TLS server (openssl)', () => {
 
   async function serve(keys: string, more = '') {
     const tls = `keyfile = "${own.key}", certfile = "${own.cert}", ${keys}`;
-    const running = await testGateway(`listeners.ssl { bind = "127.0.0.1:0", ${tls} }
+    const running = await testGateway(`listeners.ssl { bind = "127.0.0.1:0", fail_if_no_peer_cert = false, ${tls} }
       persistence.enable = false\nhttp_server { port = 0, tls { ${tls} } }\n${more}`);
     onTestFinished(() => running.stop());
     return { ...running, web: String(running.messages.find(({ id }) => id === 'WEB-UP')?.fields?.address) };
@@ -83,7 +83,7 @@ describe.skipIf(!hasOpenssl())('a TLS server (openssl)', () => {
   it('does not wait for a named pipe in the place of a file, nor does a payload check', async () => {
     const pipe = `${root.folder}/pipe`;
     execFileSync('mkfifo', [pipe]);
-    await expect(serve(`cacertfile = "${pipe}"`)).rejects.toThrow('not a regular file');
+    await expect(serve(`cacertfile = "${pipe}", verify_peer = true`)).rejects.toThrow('not a regular file');
     await expect(serve('', `validation.v { topics = "#", content = json, schema_file = "${pipe}" }`)).rejects.toThrow(
       'not a regular file',
     );

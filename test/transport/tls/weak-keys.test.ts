@@ -36,7 +36,8 @@ describe.skipIf(!hasOpenssl())('keys of certificates (needs openssl)', () => {
   });
 
   const own = (name: string) => `certfile = "${cwd}/${name}", keyfile = "${cwd}/${name}.key"`;
-  const trusts = (name: string) => `cacertfile = "${cwd}/${name}", verify_peer = true`;
+  const trusts = (name: string, required = false) =>
+    `cacertfile = "${cwd}/${name}", verify_peer = true, fail_if_no_peer_cert = ${required}`;
   const shows = (name: string) => ({ cert: `${cwd}/${name}`, key: `${cwd}/${name}.key` });
 
   async function visit(keys: string, ca: string, more: Partial<TlsClientOptions> = {}) {
@@ -66,7 +67,7 @@ describe.skipIf(!hasOpenssl())('keys of certificates (needs openssl)', () => {
   });
 
   test.each([true, false])('a refusal names the size and a setting that helps (required: %s)', async (required) => {
-    const keys = `${own('ec')}, ${trusts('ec')}, fail_if_no_peer_cert = ${required}`;
+    const keys = `${own('ec')}, ${trusts('ec', required)}`;
     const { logged } = await visit(`${keys}, ciphers = "${STRICT}"`, 'ec', shows('weak-leaf'));
     await expect.poll(() => logged('CON-REFUSED')?.hint).toContain('1024 bits');
     const setting = /ciphers = .*/.exec(String(logged('CON-REFUSED')?.hint));
@@ -81,7 +82,7 @@ describe.skipIf(!hasOpenssl())('keys of certificates (needs openssl)', () => {
   });
 
   test.each([true, false])('a signature with SHA-1 is named, with a setting (required: %s)', async (required) => {
-    const keys = `${own('ec')}, ${trusts('strong')}, fail_if_no_peer_cert = ${required}`;
+    const keys = `${own('ec')}, ${trusts('strong', required)}`;
     const device = { ...shows('sha1-leaf'), ciphers: 'DEFAULT:@SECLEVEL=0' };
     const { logged } = await visit(keys, 'ec', device);
     await expect.poll(() => logged('CON-REFUSED')?.hint).toMatch(/SHA-1.*renew it with SHA-256/);

@@ -253,8 +253,9 @@ describe('listenWs', () => {
       const made = await client(port, request({ headers: [`Origin: ${origin}`] }));
       expect([origin, (await made.answer())?.status]).toEqual([origin, 403]);
     }
-    for (const origin of [`http://x:${port}`, 'https://x:8081']) {
-      const made = await client(port, request({ headers: [`Origin: ${origin}`] }));
+    for (const origin of [`http://localhost:${port}`, 'https://localhost:8081']) {
+      const asked = String(request({ headers: [`Origin: ${origin}`] })).replace('Host: x', 'Host: localhost');
+      const made = await client(port, asked);
       expect([origin, (await made.answer())?.status]).toEqual([origin, 101]);
       (await door.next()).destroy();
     }

@@ -132,6 +132,6 @@ export const ADMIN_WORDS: Readonly<Record<string, string>> = {
   'listener {n}': '监听器 {n}',
   'any address': '任意地址',
   'address {n}': '地址 {n}',
-  'A null that decides who gets in is ignored. The overview says why.':
-    '一个决定谁能接入的 null 被忽略了。原因见概览页。',
+  'This console has no user yet. Make the first one on its own machine:':
+    '此控制台还没有用户。请在网关所在的机器上创建第一个用户：',
 };

@@ -13,6 +13,7 @@ import {
   readReply,
   requestOf,
 } from '../../../admin/client.ts';
+import { PHRASES } from '../../../base/text/phrases.ts';
 import { ERRORS } from '../chinese/errors.ts';
 import { createStore } from './store.ts';
 import { answerText, language, t } from './words.ts';
@@ -23,6 +24,8 @@ const ROLES: readonly Role[] = ['viewer', 'operator', 'admin'];
 export const me = createStore<MeJson | null | undefined>(undefined);
 /** Whether the user logged out explicitly, in which case page state is discarded. */
 export const left = createStore(false);
+/** Whether the gateway has no user who could log in. */
+export const lacksUser = createStore(false);
 /** Whether the last call reached the gateway. */
 export const reachable = createStore(true);
 
@@ -64,6 +67,7 @@ async function send({ method, target, body }: ApiRequest): Promise<[status: numb
 export const call: ApiCall = async (id, ...[input]) => {
   const reply = readReply<typeof id>(...(await send(requestFor(id, input))));
   if (!(reply instanceof ApiError)) return reply;
+  if (reply.status === 401 && id !== 'POST /login') lacksUser.set(reply.detail === PHRASES.firstUser);
   if (reply.status === 401 && id !== 'POST /login' && me.get() !== undefined) me.set(null);
   throw reply;
 };

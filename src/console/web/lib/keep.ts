@@ -1,20 +1,19 @@
 // Whether console changes are written to tidegate.d, so that they survive a restart. One setting for all pages, on by
 // default if the gateway supports it and the user is allowed to.
 
-import { call, can } from './api.ts';
-import { createStore } from './store.ts';
+import { me } from './api.ts';
+import { createStore, useStore } from './store.ts';
 
-/** null: not known yet, or not possible here. */
-export const keeping = createStore<boolean | null>(null);
+/** What the user has chosen. */
+export const keeping = createStore(true);
 
-/** Asks the gateway once after each login. */
-export async function findKeeping(): Promise<void> {
-  if (keeping.get() !== null || !can('admin')) return;
-  const { file } = (await call('GET /config/kept')).data;
-  if (keeping.get() === null && file !== null) keeping.set(true);
+/** Whether changes are kept; null if that is not possible here. */
+export function useKeeping(): boolean | null {
+  const isChosen = useStore(keeping);
+  return me.get()?.can_keep ? isChosen : null;
 }
 
 /** The parameter `keep` of a change. */
 export function kept(): true | undefined {
-  return (keeping.get() === true && can('admin')) || undefined;
+  return (keeping.get() && me.get()?.can_keep) || undefined;
 }

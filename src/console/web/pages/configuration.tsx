@@ -7,11 +7,10 @@ import type { ReplyOf } from '../../../admin/client.ts';
 import { call, can } from '../lib/api.ts';
 import { useAction } from '../lib/form.ts';
 import { bytes, duration } from '../lib/format.ts';
-import { keeping, kept } from '../lib/keep.ts';
+import { kept, useKeeping } from '../lib/keep.ts';
 import { useData, useLoaded } from '../lib/live.ts';
 import { place } from '../lib/route.ts';
 import { KeyBook, type Setting, settings, unsetSettings } from '../lib/settings.ts';
-import { useStore } from '../lib/store.ts';
 import { language, t } from '../lib/words.ts';
 import { type ChangeReport, GatewayAlarms, Preview, problemsText } from '../ui/changes.tsx';
 import { KeepCheck } from '../ui/keep-check.tsx';
@@ -110,11 +109,11 @@ function confirmWithin(probation: boolean): string | undefined {
 
 /** Shows what has not taken effect, or `done` if everything has. */
 function tellApplied({ data }: ReplyOf<'POST /reload'>, done: string): void {
-  const { failed = [], need_restart: pending = [], ignored = [] } = data ?? {};
-  if (ignored.length > 0) tell(t('A null that decides who gets in is ignored. The overview says why.'), true);
+  const { failed = [], need_restart: pending = [], unsaved } = data ?? {};
+  if (unsaved !== undefined) tell(unsaved, true);
   if (failed.length > 0) tell(t('Could not be applied: {n}', { n: failed.join(', ') }), true);
   if (pending.length > 0) tell(t('Requires a restart: {n}', { n: pending.join(', ') }), true);
-  if (failed.length + pending.length + ignored.length === 0) tell(done);
+  if (failed.length + pending.length === 0 && unsaved === undefined) tell(done);
 }
 
 interface StagedProps {
@@ -125,7 +124,7 @@ interface StagedProps {
 }
 
 function StagedBar({ staged, probation, onDone, onDrop }: StagedProps) {
-  const keep = useStore(keeping) === true;
+  const keep = useKeeping() === true;
   const {
     value: valid,
     error,

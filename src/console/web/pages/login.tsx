@@ -1,8 +1,9 @@
 // Login by user and password, or by token if the gateway accepts tokens.
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { ApiError } from '../../../admin/client.ts';
-import { login, textOf } from '../lib/api.ts';
+import { lacksUser, login, textOf } from '../lib/api.ts';
 import { useAction, useForm } from '../lib/form.ts';
+import { useStore } from '../lib/store.ts';
 import { t } from '../lib/words.ts';
 import { Mark } from '../ui/icons.tsx';
 import { ActionForm, Alert, Button, TextField } from '../ui/parts.tsx';
@@ -31,6 +32,7 @@ export function LoginAgain() {
 /** @param again the session has ended; the user's page is preserved underneath */
 export function LoginPage({ again = false }: { readonly again?: boolean }) {
   const { values, field } = useForm({ username: '', password: '' });
+  const isEmpty = useStore(lacksUser);
   const [token, setToken] = useState<string | null>(null);
   const { busy, error, run } = useAction(() => login(token === null ? values : { token: token.trim() }));
   return (
@@ -47,6 +49,12 @@ export function LoginPage({ again = false }: { readonly again?: boolean }) {
               {again ? t('The session has ended. Log in to continue.') : t('Gateway between MQTT and NNG')}
             </p>
           </div>
+          {isEmpty && (
+            <p class="note">
+              {t('This console has no user yet. Make the first one on its own machine:')}{' '}
+              <code>tidegate ctl user set admin --role admin</code>
+            </p>
+          )}
           {token === null ? (
             <>
               <TextField label={t('User')} {...field('username')} name="username" autocomplete="username" required />

@@ -9,6 +9,8 @@
 //
 // A trial can span a restart, and the first start with a key that has waited for it is a trial too. From there, the way
 // back is another start (fallback.ts). There is one trial at a time, and it takes no changes of other users.
+//
+// A revoked console login is never on trial, and is always saved (login-saver.ts).
 import type { Caution, ChangeResult, JsonObject } from '../../../admin/admin.ts';
 import type { TrialStatus } from '../../../admin/sites/report.ts';
 import { within } from '../../../base/clock.ts';
@@ -16,11 +18,12 @@ import { PHRASES } from '../../../base/text/phrases.ts';
 import type { Tree } from '../../../config/config.ts';
 import { formatDuration, parseDuration } from '../../../config/values.ts';
 import { type Degradation, faultOf } from '../../lifecycle.ts';
-import type { EditRequester, Revision } from '../../manage/edits.ts';
+import { type EditRequester, overridesOf, type Revision } from '../../manage/edits.ts';
 import { checkWritable, invalid, NotKept, unavailable } from '../../manage/kept.ts';
 import type { Review } from '../cuts/part.ts';
 import { checkDeskWay } from './desk-way.ts';
 import { checkLimits } from './limits.ts';
+import { isAmong, isLoginKey, revokedLogins, withLogins, withValuesOf } from './logins.ts';
 import { checkStart } from './preflight.ts';
 import { differencesOf } from './preview.ts';
 import { type Proposal, proposeEdit, proposeKeys, proposePatch, refuseIncomplete, type Values } from './proposals.ts';
@@ -93,7 +96,9 @@ export class ConfigChanges {
     return this.submit({ caution, isReload: true, isAct: !isSignal, propose: () => ({ next: read(), reread: true }) });
   }
 
-  set(values: Values, keep: boolean, caution: Caution): Promise<ChangeResult> {
+  async set(values: Values, keep: boolean, caution: Caution): Promise<ChangeResult> {
+    const revoked = await this.current.mutex.run(() => this.revoke(values, keep, caution));
+    if (revoked !== null) return revoked;
     const propose = () => this.refusalOfFiles() ?? proposeKeys(this.current, this.parts.load, values, keep);
     return this.submit({ caution, isReload: !keep, propose });
   }
@@ -160,6 +165,36 @@ export class ConfigChanges {
   }
 
   // ---- inside
+
+  /** Applies keys that do nothing but take console logins away. They wait for no trial. Null for any other keys. */
+  private async revoke(values: Values, keep: boolean, caution: Caution): Promise<ChangeResult | null> {
+    const { current } = this;
+    const { revision } = current;
+    const keys = [...values.keys()].map((key) => key.split('.'));
+    if (caution.dryRun === true || !keys.every(isLoginKey)) return null;
+    const set = new Map([...revision.set, ...[...values].map(([key, value]) => [key, String(value)] as const)]);
+    // The usual way explains what is wrong with the keys.
+    const asked = await this.trials.logins.applied(overridesOf(set)).catch(() => null);
+    if (asked === null) return null;
+    const paths = revokedLogins(revision.loaded.tree, withValuesOf(revision.loaded.tree, asked.tree, keys));
+    if (!keys.every((key) => isAmong(key, paths))) return null;
+    const [files, loaded] = [revision.files, revision.loaded].map((one) => withLogins(one, asked, paths));
+    const next = { ...revision, set, files, loaded };
+    try {
+      if (caution.by !== undefined && caution.by.via !== 'socket')
+        checkLimits(revision.loaded, loaded, keys, this.parts.load);
+    } catch (error) {
+      return current.refuse(error, false);
+    }
+    return this.withRevocations(revision, await current.apply(next, { reread: true }), keep);
+  }
+
+  /** After a change: saves what it has taken away from console users, and adds that to its report. */
+  private async withRevocations(before: Revision, result: ChangeResult, keep: boolean): Promise<ChangeResult> {
+    const paths = revokedLogins(before.loaded.tree, this.current.revision.loaded.tree);
+    if (!result.ok || paths.length === 0) return result;
+    return { ok: true, report: { ...result.report, ...(await this.trials.logins.save(paths, keep)) } };
+  }
 
   private async submit(request: Request): Promise<ChangeResult> {
     const { clock } = this.parts;
@@ -278,6 +313,7 @@ export class ConfigChanges {
     const { current, trials } = this;
     const { reread, keeps } = proposal;
     const warnings: string[] = [];
+    const before = current.revision;
     const result = await trials.apply(proposal, asked, isAct, warnings);
     if (!result.ok) return result;
     // An edit reports only what it has to.
@@ -288,7 +324,7 @@ export class ConfigChanges {
       ...(keeps === undefined ? {} : { kept: current.keptFile }),
       ...proposal.report,
     };
-    return Object.keys(report).length === 0 ? { ok: true } : { ok: true, report };
+    return this.withRevocations(before, Object.keys(report).length === 0 ? { ok: true } : { ok: true, report }, false);
   }
 
   private noTrial({ trial }: Caution): ChangeResult {

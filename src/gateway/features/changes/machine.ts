@@ -4,6 +4,7 @@
 //    by the first start that passes with it. Nothing older is stored, so going back cannot undo a revocation.
 //    Plugins are confirmed when they are kept. If they fail, the gateway starts closed (left-out.ts).
 //  - The disk holds only what was to be kept. A change without `keep` never reaches the machine.
+//    The exception is a revoked console login (logins.ts), which reaches every way back at once, outside any trial.
 //  - 50-console.conf gets a change that is on trial only when that is confirmed, or just before its restart.
 //  - After any prefix of the writes of a step, a start runs the configuration from before the step or from after it.
 import { createHash } from 'node:crypto';
@@ -52,6 +53,8 @@ export interface UntriedKept extends StartTerms {
 export interface StandIn {
   /** Of the files. Once they say anything else, they are in force again. */
   readonly digest: string;
+  /** Of the files before a revocation was saved, in case the power fails between the two writes. */
+  readonly earlierDigest?: string;
   readonly configuration: unknown;
   /** Of the gateway that took the digest; 0.4.0 left this out. */
   readonly version?: string;
@@ -118,6 +121,10 @@ export type TrialEvent<Previous = unknown> =
       readonly hasReadFiles: boolean;
       readonly isAct: boolean;
     }
+  /** A console login has been taken away. These are the texts and the stand-in without it. */
+  | { readonly kind: 'revoked'; readonly text: string; readonly confirmed: string; readonly files?: StandIn }
+  /** The trial has another configuration to go back to. */
+  | { readonly kind: 'rebased'; readonly previous: Previous }
   /** The previous configuration runs again. `reason` is null if the trial has ended without a verdict. */
   | { readonly kind: 'ended'; readonly reason: string | null; readonly files?: StandIn };
 
@@ -179,6 +186,13 @@ export function step<Previous>(state: TrialsState<Previous>, event: TrialEvent<P
         disk: keeping(rest, event.text, event.terms, changesPlugins(disk.text, event.text)),
       };
     }
+    case 'revoked': {
+      const { text, confirmed } = event;
+      const untried = kept && { ...kept, confirmed, digests: digestsOf(text, disk) };
+      return { ...state, disk: withRecord({ ...disk, text }, { kept: untried, files: event.files }) };
+    }
+    case 'rebased':
+      return { ...state, trial: trying({ previous: event.previous }) };
     case 'ended': {
       const { reason } = event;
       const reverted = trial === null || reason === null ? state.reverted : { id: trial.request.id, reason };

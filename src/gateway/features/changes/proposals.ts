@@ -7,14 +7,15 @@ import type { Loaded, Tree } from '../../../config/config.ts';
 import { hidesFiles, keptText, readKept, same, valueAt } from '../../../config/keep.ts';
 import { keptForm } from '../../../config/kept-digest.ts';
 import { diffConfig } from '../../../config/reload.ts';
+import { REMOVED_BLOCK } from '../../../config/resets.ts';
 import { type BlockNode, formatPath, textNode, withNode } from '../../../config/text/node.ts';
 import { type EditRequest, edited, overridesOf, type Revision } from '../../manage/edits.ts';
 import type { LoadKept } from '../../manage/kept.ts';
 import { checkRevocations, overlap, patched, refuseLocked, replaced } from './patch.ts';
-import { openedFor, REMOVED_BLOCK, refuseIgnoredResets, refuseShiftedResets } from './removed-blocks.ts';
+import { openedFor } from './removed-blocks.ts';
 
 const OVERRULED = 'the environment, --set or a later file of tidegate.d overrides it: it would not survive a restart';
-const NO_FILE = 'changes can be kept only by a gateway that was started with a configuration file';
+export const NO_FILE = 'changes can be kept only by a gateway that was started with a configuration file';
 
 export interface Proposal {
   readonly next: Revision;
@@ -47,7 +48,6 @@ export function proposeKeys(current: Proposing, load: LoadKept, values: Values, 
   const paths = [...texts.keys()].map((name) => name.split('.'));
   if (!keep) {
     const next = current.read(new Map([...revision.set, ...texts]), revision.edits);
-    refuseShiftedResets(revision.files, next.files, load);
     return { next, reread: true, paths };
   }
   let tree = keptTree(current);
@@ -58,7 +58,6 @@ export function proposeKeys(current: Proposing, load: LoadKept, values: Values, 
   const kept = keptText(tree);
   const written = load([], kept);
   refuseLocked(written, paths);
-  refuseIgnoredResets(revision.lasting, written, load);
   // In the kept file, the switch of a removed or unknown bridge passes for a leftover.
   const isLeftover = (path: string[]): boolean => path.at(-1) === 'enable' && valueAt(written.tree, path) === undefined;
   if (paths.some((path) => hidesFiles(tree, path) && isLeftover(path))) throw new Error(REMOVED_BLOCK);
@@ -85,7 +84,6 @@ export function proposeEdit(current: Proposing, load: LoadKept, request: EditReq
   const planned = plan(tree, (set, kept = revision.kept) => load(set, kept));
   const kept = keptText(planned.tree);
   const written = load([], kept);
-  refuseIgnoredResets(revision.lasting, written, load);
   if (!planned.holds(written)) {
     refuseLocked(written, [edit.path]);
     throw new Error(OVERRULED);
@@ -125,7 +123,6 @@ export async function proposePatch(
     );
   const kept = keptText(tree);
   const next = current.read(set, edits, kept);
-  refuseIgnoredResets(revision.lasting, next.lasting, load);
   if (exact) checkRevocations(keptTree(current), revision, next, load);
   const upToDate = kept === keptText(keptTree(current)) || same(load([], revision.kept).tree, load([], kept).tree);
   // A kept key that has the value of the file still hides a later edit of that file.

@@ -3,18 +3,12 @@
 import type { Loaded, Tree, TreeValue } from '../../../config/config.ts';
 import { decidesAccess, guardOf } from '../../../config/guards.ts';
 import { hidesFiles, valueAt, withoutNode } from '../../../config/keep.ts';
-import { ConfigError, type Problem } from '../../../config/problem.ts';
-import { ignoredResets } from '../../../config/resets.ts';
-import { parsePath } from '../../../config/text/hocon.ts';
+import { ConfigError } from '../../../config/problem.ts';
 import { type BlockNode, nodeAt, withNode } from '../../../config/text/node.ts';
 import { isTree } from '../../../config/tree.ts';
 import type { LoadKept } from '../../manage/kept.ts';
 
 type Path = readonly string[];
-
-export const REMOVED_BLOCK =
-  'a kept change has removed this block of the files, so set all that it needs at once, ' +
-  'or bring it back with tidegate ctl unset';
 
 /** The kept changes, ready for a value at `path`. */
 export function openedFor(kept: BlockNode, path: Path, load: LoadKept): BlockNode {
@@ -62,32 +56,4 @@ function hasOtherServer(block: TreeValue | undefined, path: Path, named: Path): 
     const isOther = guardOf(inner).kind === 'server' && inner.some((step, i) => step !== named[i]);
     return isOther ? isTree(value) && Object.keys(value).length > 0 : hasOtherServer(value, inner, named);
   });
-}
-
-/** Throws if a block that starts empty is incomplete: its null would be ignored, and all that it removed be back. */
-export function refuseIgnoredResets(before: Loaded, after: Loaded, load: LoadKept): void {
-  const [was, is] = [before, after].map(({ warnings }) =>
-    ignoredResets(warnings, 'kept').map(({ key, message }) => `${key}: ${message}`),
-  );
-  const added = is.find((problem) => !was.includes(problem));
-  if (added !== undefined) throw new Error(`${added}; ${REMOVED_BLOCK}`);
-  refuseShiftedResets(before, after, load);
-}
-
-/** Throws if a change decides whether a null of the files counts: other keys of its block would go, or come back. */
-export function refuseShiftedResets(before: Loaded, after: Loaded, load: LoadKept): void {
-  const [was, is] = [before, after].map(({ warnings }) => ignoredResets(warnings, 'files'));
-  const without = (some: Problem[], others: Problem[]): Problem[] =>
-    some.filter(({ key }) => !others.some((other) => other.key === key));
-  if (is.length > was.length) {
-    const [broken] = without(is, [...was, ...ignoredResets(filesAlone(load)?.warnings ?? [], 'files')]);
-    if (broken !== undefined) throw new ConfigError([broken]);
-  } else if (is.length < was.length) {
-    // A block that is removed has not become complete.
-    const { at } = without(was, is).find(({ key }) => valueAt(after.tree, parsePath(key) ?? [])) ?? {};
-    if (at !== undefined)
-      throw new Error(
-        `${at.file}:${at.line}: the ignored null would now remove its block; correct and reload it first`,
-      );
-  }
 }

@@ -35,6 +35,7 @@ export interface KeptStorage {
 interface Saved {
   readonly version?: string;
   readonly unconfirmed?: string;
+  readonly earlierDigest?: string;
   readonly configuration?: unknown;
   /** 0.5.0 tries `inForce` and then `started`. */
   readonly unproven?: Omit<UntriedKept, 'confirmed'> & { readonly inForce: string; readonly started: string };
@@ -99,7 +100,7 @@ export class KeptFiles implements KeptStorage {
   }
 
   standsInFor(standIn: StandIn, files: Loaded): boolean {
-    if (standIn.digest === digestOf(files)) return true;
+    if ([standIn.digest, standIn.earlierDigest].includes(digestOf(files))) return true;
     // Another version has other keys, and so another digest for the same files.
     const isUntouched = (file: string): boolean =>
       file === this.file || statSync(file).mtimeMs <= statSync(savedPath(this.file ?? file)).mtimeMs;
@@ -138,8 +139,11 @@ function forSite(text: string, site?: string): string {
   return site !== undefined && isKeptText(text) ? withNameFilledIn(text, site) : text;
 }
 
-function recordOf({ version, unconfirmed, configuration, unproven, loss, kept }: Saved, text: string): WayBack {
-  const files = unconfirmed === undefined ? undefined : { digest: unconfirmed, configuration, version };
+function recordOf(
+  { version, unconfirmed, earlierDigest, configuration, unproven, loss, kept }: Saved,
+  text: string,
+): WayBack {
+  const files = unconfirmed === undefined ? undefined : { digest: unconfirmed, earlierDigest, configuration, version };
   if (kept !== undefined) {
     const terms = { baseline: null, allowLockout: false, crashes: 1 };
     const trial = { id: '', isNamed: false, needsConfirmation: true, allowLockout: false, windowMs: 0 };
@@ -153,6 +157,7 @@ function recordOf({ version, unconfirmed, configuration, unproven, loss, kept }:
 function textOf({ kept, files, loss }: WayBack): string {
   if ((kept ?? files ?? loss) === undefined) return '';
   const unproven = kept && { ...kept, confirmed: undefined, inForce: kept.confirmed, started: kept.confirmed };
-  const { digest: unconfirmed, configuration, version } = files ?? {};
-  return `${JSON.stringify({ version, unconfirmed, configuration, unproven, loss } satisfies Saved, null, 2)}\n`;
+  const { digest: unconfirmed, earlierDigest, configuration, version } = files ?? {};
+  const saved: Saved = { version, unconfirmed, earlierDigest, configuration, unproven, loss };
+  return `${JSON.stringify(saved, null, 2)}\n`;
 }

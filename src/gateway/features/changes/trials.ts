@@ -17,6 +17,7 @@ import type { CutsPart } from '../cuts/part.ts';
 import type { SiteHealth } from '../sites/health.ts';
 import type { HealthProblem, HealthWatch } from '../sites/watch.ts';
 import { checkDeskWay } from './desk-way.ts';
+import { LoginSaver } from './login-saver.ts';
 import { confirmedText, type Fallback, type StandIn, type StartTerms } from './machine.ts';
 import type { Proposal, Proposing } from './proposals.ts';
 import { TrialsRecorder } from './recorder.ts';
@@ -95,6 +96,7 @@ export class TrialRun {
 export class Trials {
   /** Of the open trial, or of the last one. */
   run = new TrialRun();
+  readonly logins: LoginSaver;
   private readonly current: Current;
   private readonly parts: ChangesParts;
   private readonly storage: KeptStorage;
@@ -108,6 +110,7 @@ export class Trials {
     this.parts = parts;
     this.storage = storage;
     this.recorder = new TrialsRecorder(storage, () => current.revision.lasting.config.site?.name);
+    this.logins = new LoginSaver(current, parts, this.recorder);
   }
 
   /** The open trial, unless it is only that of a start. */

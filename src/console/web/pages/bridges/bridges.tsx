@@ -7,7 +7,7 @@ import { call, can } from '../../lib/api.ts';
 import { BlockSchema } from '../../lib/block.ts';
 import { bindForm, literalOptions, useAction } from '../../lib/form.ts';
 import { count, duration } from '../../lib/format.ts';
-import { keeping, kept } from '../../lib/keep.ts';
+import { kept, useKeeping } from '../../lib/keep.ts';
 import { adoptBridges, bridges as liveBridges, useData, useLoaded } from '../../lib/live.ts';
 import { useStore } from '../../lib/store.ts';
 import { directionOf, shownState } from '../../lib/tracks.ts';
@@ -208,7 +208,7 @@ async function load(kind: Bridge['kind']): Promise<readonly Bridge[]> {
 }
 
 function RemoveBridge({ bridge, onClose, onRemoved }: Removing & { readonly bridge: Bridge }) {
-  const keep = useStore(keeping);
+  const keep = useKeeping();
   return (
     <ConfirmRemove
       title={t('Remove bridge {n}?', { n: bridge.name })}

@@ -4,9 +4,8 @@ import { useState } from 'preact/hooks';
 import { call, can } from '../../lib/api.ts';
 import { BlockSchema, fieldText } from '../../lib/block.ts';
 import { count, date } from '../../lib/format.ts';
-import { keeping, kept } from '../../lib/keep.ts';
+import { kept, useKeeping } from '../../lib/keep.ts';
 import { useData } from '../../lib/live.ts';
-import { useStore } from '../../lib/store.ts';
 import type { RuleRow } from '../../lib/types.ts';
 import { t } from '../../lib/words.ts';
 import { ConfirmRemove, TestToggle } from '../../ui/form.tsx';
@@ -138,7 +137,7 @@ export function RulesPage() {
   const schema = keys.value && new BlockSchema(keys.value, 'rules.*.');
   const [editing, setEditing] = useState<{ rule: RuleRow | null } | null>(null);
   const [removing, setRemoving] = useState<RuleRow | null>(null);
-  const keep = useStore(keeping);
+  const keep = useKeeping();
   return (
     <>
       <div class="bar">

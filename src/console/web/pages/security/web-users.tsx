@@ -1,6 +1,7 @@
 // Security page: listing, adding, editing and removing console and API users. Admins only.
 import { useState } from 'preact/hooks';
 import type { ApiProblem, Role } from '../../../../admin/admin.ts';
+import type { KeptJson } from '../../../../admin/api/keeping.ts';
 import type { WebUserJson } from '../../../../admin/api/users.ts';
 import type { ReplyOf } from '../../../../admin/client.ts';
 import { call, me } from '../../lib/api.ts';
@@ -12,6 +13,7 @@ import { t } from '../../lib/words.ts';
 import { type Closing, ConfirmRemove, FormDialog, SecretField } from '../../ui/form.tsx';
 import { Alert, Badge, Button, Failed, IconButton, Panel, SelectField, TextField } from '../../ui/parts.tsx';
 import { Table, type TableColumn } from '../../ui/table.tsx';
+import { tell } from '../../ui/toast.tsx';
 
 const TONES: Readonly<Record<Role, string>> = { viewer: 'off', operator: 'info', admin: 'good' };
 
@@ -21,6 +23,10 @@ function roles(): readonly (readonly [Role, string])[] {
     ['operator', t('operator: also manages clients, messages and switches')],
     ['admin', t('admin: everything')],
   ];
+}
+
+function tellUnsaved(outcome: KeptJson | undefined): void {
+  if (outcome?.unsaved !== undefined) tell(outcome.unsaved, true);
 }
 
 /** @param user null for a new one */
@@ -36,7 +42,7 @@ function UserDialog({ user, ...closing }: Closing & { readonly user: WebUserJson
     if (user === null && (await call('GET /users')).data.some(({ username }) => username === name))
       throw new Error(t('This name is taken.'));
     const body = { role: values.role, password: values.password || undefined };
-    await call('PUT /users/{name}', { name, keep: kept(), body });
+    tellUnsaved((await call('PUT /users/{name}', { name, keep: kept(), body })).data);
     return user === null ? t('User {n} added.', { n: name }) : t('User {n} changed.', { n: name });
   };
   const title = user === null ? t('Add a user') : t('User {n}', { n: name });
@@ -123,7 +129,10 @@ export function WebUsers() {
           title={t('Remove user {n}?', { n: removing.username })}
           remove={() => call('DELETE /users/{name}', { name: removing.username, keep: kept() })}
           onClose={() => setRemoving(null)}
-          onRemoved={list.reload}
+          onRemoved={(outcome) => {
+            tellUnsaved(outcome);
+            list.reload();
+          }}
         >
           {t('Sessions of this user end immediately.')}
         </ConfirmRemove>
