@@ -1,4 +1,4 @@
-// A running rule with `silent_for`: counts messages as signs of life, and reports each change of a topic's state.
+// The kind of rule with `silent_for`: counts messages as signs of life, and reports each change of a topic's state.
 //
 // A report is accepted like a will, even by a full store. Its topic's row is journaled after it, and both are committed
 // together at once. So a crash cannot keep the new state and lose the report. It can only repeat a report that has left
@@ -8,18 +8,19 @@ import type { Flushable, Turn } from '../../base/flow/turn.ts';
 import type { Cell } from '../../base/metrics.ts';
 import { brief } from '../../base/text/brief.ts';
 import type { StateTables } from '../../broker/broker.ts';
-import { Hold, type Origin, Publication, type Trail } from '../../mqtt/message.ts';
-import type { Qos } from '../../mqtt/packet.ts';
-import type { Chain, Chains } from './chain.ts';
+import { Hold, Publication, type Trail } from '../../mqtt/message.ts';
+import type { Chains } from './chain.ts';
 import type { CompiledRule, RuleSource } from './compiler.ts';
 import type { CountParts, RuleCounts } from './counts.ts';
+import type { KindContext, RuleKind, RuleMessage } from './kind.ts';
 import { RULE_METRICS } from './metrics.ts';
-import { NOBODY, type RuleOutput } from './output.ts';
+import { NOBODY, type ResultContent, type RuleOutput } from './output.ts';
 import { isFar, shortValue } from './pace.ts';
-import { type Provenance, Repeats } from './repeats.ts';
+import { Repeats } from './repeats.ts';
+import type { RuleStatus } from './rules.ts';
 import { type SilenceListener, Silences, type WatchedTopic } from './silence.ts';
 import { SilenceRows } from './silence-rows.ts';
-import { type RuleInput, Transform, type TransformOutcome } from './transform.ts';
+import { Transform, type TransformOutcome } from './transform.ts';
 
 /** The QoS of a report, unless the rule has one. */
 export const ALARM_QOS = 1;
@@ -43,16 +44,6 @@ export interface AlarmParts extends CountParts {
   readonly silence: SilenceParts;
 }
 
-interface WatchedMessage {
-  readonly input: RuleInput;
-  readonly qos: Qos;
-  readonly origin: Origin;
-  readonly chain: Chain;
-  readonly provenance: Provenance;
-  /** There was no room for it, so it may come again. */
-  readonly isRefused?: true;
-}
-
 /** What has become of a message. Only `heard` is a sign of life. */
 type WatchOutcome = Exclude<TransformOutcome, 'passed'> | 'heard' | 'unchanged' | 'repeated' | 'lifeless' | 'unwatched';
 
@@ -61,8 +52,9 @@ function mayPutOff(watched: WatchedTopic | undefined, fetch: number): boolean {
   return watched?.silent === false && (watched.doubtedFetch === 0 || watched.doubtedFetch === fetch);
 }
 
-export class Alarms implements SilenceListener, Flushable {
+export class Alarms implements RuleKind, SilenceListener, Flushable {
   dirty = false;
+  readonly needsProvenance = true;
   readonly silences: Silences;
   private readonly rule: CompiledRule;
   private readonly parts: AlarmParts;
@@ -77,7 +69,7 @@ export class Alarms implements SilenceListener, Flushable {
   private hold = new Hold();
 
   /** @param earlier the topics of the rule that this one replaces; null = read them from the store */
-  constructor(rule: CompiledRule, parts: AlarmParts, counts: RuleCounts, output: RuleOutput, earlier: Silences | null) {
+  constructor({ rule, counts, output }: KindContext, parts: AlarmParts, earlier: Silences | null) {
     this.rule = rule;
     this.parts = parts;
     this.counts = counts;
@@ -87,6 +79,14 @@ export class Alarms implements SilenceListener, Flushable {
     this.silences = earlier ?? new Silences(parts.clock);
     this.repeats = new Repeats(parts.clock, rule.options.silentForMs);
     this.rows = new SilenceRows(parts.silence.tables, rule.options.name);
+  }
+
+  get bytes(): number {
+    return this.silences.bytes;
+  }
+
+  status(): Partial<RuleStatus> {
+    return { watched: this.silences.size, silent: this.silences.silentCount };
   }
 
   start(): void {
@@ -110,11 +110,22 @@ export class Alarms implements SilenceListener, Flushable {
     this.rows.pause(this.silences.paused());
   }
 
-  take(message: WatchedMessage, trail: Trail | null): void {
-    const { input, origin } = message;
+  take(message: RuleMessage, publication: Publication | null): void {
+    this.count(message, this.judge(message, false), publication?.trail ?? null);
+  }
+
+  refusal(): null {
+    return null;
+  }
+
+  takeRefused(message: RuleMessage): ResultContent[] {
+    this.count(message, this.judge(message, true), null);
+    return [];
+  }
+
+  private count({ input, origin }: RuleMessage, outcome: WatchOutcome, trail: Trail | null): void {
     const { counts } = this;
     counts.matched.value++;
-    const outcome = this.judge(message);
     if (outcome === 'error') counts.fail(input.topic, origin, this.transform.error);
     else if (outcome === 'heard' || outcome === 'repeated' || outcome === 'lifeless' || outcome === 'unwatched') {
       counts.count(outcome);
@@ -164,7 +175,8 @@ export class Alarms implements SilenceListener, Flushable {
     this.parts.silence.commit(hold);
   }
 
-  private judge({ input, qos, origin, chain, provenance, isRefused }: WatchedMessage): WatchOutcome {
+  /** @param isRefused there was no room for it, so it may come again */
+  private judge({ input, qos, origin, chain, provenance }: RuleMessage, isRefused: boolean): WatchOutcome {
     if (provenance === 'lifeless') return 'lifeless';
     const { transform, repeats } = this;
     const isResult = chain.names.length > 1;

@@ -9,9 +9,10 @@ import { type Log, limitLog } from '../../base/log/log.ts';
 import type { Metrics } from '../../base/metrics.ts';
 import type { Broker, MessageTimes } from '../../broker/broker.ts';
 import type { Publication } from '../../mqtt/message.ts';
-import type { SilenceParts } from './alarms.ts';
+import { Alarms, type SilenceParts } from './alarms.ts';
 import { Chains, LONGEST_CHAIN } from './chain.ts';
 import { Compiler, type RuleProblem } from './compiler.ts';
+import { RuleForwarder } from './forwarder.ts';
 import { ItemTally } from './items.ts';
 import { type Fetches, Provenances } from './repeats.ts';
 import { type RefusedMessage, RunningRule } from './rule.ts';
@@ -73,7 +74,9 @@ export class Rules extends RuleChecker {
   constructor(parts: RulesParts) {
     super(parts.decoder);
     this.parts = parts;
-    parts.ledger?.watch('rules', () => [...this.running.values()].reduce((sum, rule) => sum + rule.bytes, 0));
+    parts.ledger?.watch('rules', () =>
+      [...this.running.values()].reduce((sum, rule) => sum + (rule.kind?.bytes ?? 0), 0),
+    );
     this.chains = new Chains(parts.broker);
     this.provenances = new Provenances(parts.fetches);
     this.warn = limitLog(parts.log, () => parts.clock.mono(), WARN_EVERY_MS);
@@ -98,9 +101,13 @@ export class Rules extends RuleChecker {
     if (!('sources' in compiled)) return compiled;
     this.remove(options.name);
     const { chains, provenances, warn } = this;
-    const rule = new RunningRule(compiled, { ...this.parts, chains, provenances, warn });
+    const parts = { ...this.parts, chains, provenances, warn };
+    const rule = new RunningRule(compiled, parts);
     this.running.set(options.name, rule);
-    if (options.enable) rule.start(earlier?.alarms?.silences ?? null);
+    if (!options.enable) return [];
+    if (options.silentForMs > 0)
+      rule.start((context) => new Alarms(context, parts, alarmsOf(earlier)?.silences ?? null));
+    else rule.start((context) => new RuleForwarder(context, parts));
     return [];
   }
 
@@ -121,23 +128,23 @@ export class Rules extends RuleChecker {
   /** null if there is no such rule. */
   silent(name: string): Iterable<SilentTopic> | null {
     const rule = this.running.get(name);
-    return rule === undefined ? null : (rule.alarms?.silences.silent() ?? []);
+    return rule === undefined ? null : (alarmsOf(rule)?.silences.silent() ?? []);
   }
 
   /** False if the rule does not watch the topic. */
   forget(name: string, topic: string): boolean {
-    return this.running.get(name)?.alarms?.forget(topic) === true;
+    return alarmsOf(this.running.get(name))?.forget(topic) === true;
   }
 
   /** Lets these rules read the topics that they have inherited (succession.ts). */
   inherit(names: readonly string[]): void {
-    for (const name of names) this.running.get(name)?.alarms?.restore();
+    for (const name of names) alarmsOf(this.running.get(name))?.restore();
   }
 
   /** A sensor whose message we have no room for is alive, also if the watched topic is the result of other rules. */
   noRoomFor(publication: Publication): void {
     const rules = [...this.running.values()];
-    if (rules.every(({ alarms }) => alarms === null)) return;
+    if (rules.every((rule) => alarmsOf(rule) === null)) return;
     const { qos, origin } = publication;
     const passed = this.chains.passedBy(origin) ?? [];
     const provenance = this.provenances.of(publication, passed.length > 0);
@@ -148,7 +155,7 @@ export class Rules extends RuleChecker {
   }
 
   suspendAlarms(): void {
-    for (const rule of this.running.values()) rule.alarms?.silences.suspend();
+    for (const rule of this.running.values()) alarmsOf(rule)?.silences.suspend();
   }
 
   /** Dry-runs a rule on a sample with the real code; nothing is published. */
@@ -171,12 +178,17 @@ export class Rules extends RuleChecker {
 
   /** Sends what the throttles hold. One rule's output may be held again by each later rule of its chain. */
   releaseThrottled(): void {
-    for (let i = 0; i < LONGEST_CHAIN; i++) for (const rule of this.running.values()) rule.releaseThrottled();
+    for (let i = 0; i < LONGEST_CHAIN; i++)
+      for (const { kind } of this.running.values()) if (kind instanceof RuleForwarder) kind.releaseThrottled();
   }
 
   stop(): void {
     const before = new Map(this.running);
     for (const name of before.keys()) this.remove(name);
-    for (const rule of before.values()) rule.alarms?.pause();
+    for (const rule of before.values()) alarmsOf(rule)?.pause();
   }
+}
+
+function alarmsOf(rule: RunningRule | undefined): Alarms | null {
+  return rule?.kind instanceof Alarms ? rule.kind : null;
 }

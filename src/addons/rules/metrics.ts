@@ -1,4 +1,4 @@
-// Rule metric declarations. Used by rule.ts.
+// Rule metric declarations.
 import type { MetricSpec } from '../../base/metrics.ts';
 
 export const RULE_METRICS = {

@@ -1,7 +1,7 @@
 // Sends a rule's results to a topic and to its other targets. A QoS 1 or 2 publisher is acknowledged only once the
 // results are accepted too.
 //
-// A result is treated as if the device had published it. If its receiver would refuse it, rule.ts refuses the input
+// A result is treated as if the device had published it. If its receiver would refuse it, the rule refuses the input
 // before that has gone anywhere. Once the input is let in, a result is *promised* if it would be refused after all,
 // because the input or an earlier result has taken the last room. A queue then takes it beyond its share.
 // If the input cannot come again, nothing is refused or promised: a receiver without room drops its own copy.
@@ -63,10 +63,11 @@ export class RuleOutput implements Flushable {
   dirty = false;
   /** Whether the results go to a topic. */
   readonly publishes: boolean;
+  /** What `changed` remembers. A result that does not reach its target is forgotten there. */
+  readonly changes: Changes | null;
   private readonly options: RuleOptions;
   private readonly parts: OutputParts;
   private readonly counts: RuleCounts;
-  private readonly changes: Changes | null;
   private readonly chosen: readonly ChosenTarget[];
   /** Results are published at the end of the turn, so that they never overtake their input message. */
   private pending: Pending[] = [];

@@ -1,5 +1,6 @@
 // Rules that filter, change and route messages inside the gateway. Loaded only when one is configured.
-// Begin with rule.ts, which takes a message through transform.ts to output.ts. engine.ts holds all running rules.
+// Begin with kind.ts, and then forwarder.ts, which takes a message through transform.ts to output.ts. engine.ts holds
+// all running rules.
 
 import type { DropCause } from '../../base/drops.ts';
 import type { ChosenTarget } from '../../base/receivers.ts';

@@ -1,5 +1,5 @@
-// Applies a rule with `each` to one message: gives a result or a failure for each item, in order. Pure, like
-// transform.ts, so a real message, a test of the rule and the question whether the store has room get the same answer.
+// Applies a rule to one message: gives a result or a failure for the whole of it, or with `each` for each item, in
+// order. Pure, like transform.ts, so a real message and the question whether the store has room get the same answer.
 
 import type { Origin } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
@@ -15,8 +15,8 @@ const SHOWN = 64;
 
 export interface ItemResult extends ResultContent {
   readonly outcome: 'passed';
-  /** Its name or index. */
-  readonly key: string;
+  /** Its name or index; null for a whole message. */
+  readonly key: string | null;
   readonly changed: ChangedValue | null;
   readonly nulls: NullFields | null;
 }
@@ -40,6 +40,24 @@ export interface SplitInput {
   readonly input: RuleInput;
   readonly qos: Qos;
   readonly origin: Origin;
+}
+
+/** For a rule without `each`. The payload of a result is valid until `transform` runs again. */
+export function outcomeOfWhole(rule: CompiledRule, transform: Transform, message: SplitInput): ItemOutcome {
+  const { source, input, qos, origin } = message;
+  let outcome = transform.run(source, input, qos, origin.clientId, origin.username);
+  const changed = outcome === 'passed' ? transform.changedValue() : null;
+  if (outcome === 'passed' && changed === null && rule.changed !== null) outcome = 'error';
+  if (outcome === 'error') return { outcome, key: null, error: transform.error, isUnread: transform.isUnread };
+  if (outcome !== 'passed') {
+    const value = outcome === 'filtered' && rule.observes !== null ? transform.observedValue() : null;
+    const observed = value === null ? undefined : { state: transform.stateFor(source, input.topic), value };
+    return { outcome, key: null, error: '', observed };
+  }
+  const state = transform.stateFor(source, input.topic);
+  const properties = rule.set.length === 0 ? input.properties : described(input.properties, true);
+  const { topic, payload } = transform;
+  return { outcome, key: null, state, topic, payload, properties, changed, nulls: transform.nulls() };
 }
 
 /** Returns at least one outcome, and adds the items to `count`. A message that would exceed a limit gives no result. */

@@ -1,5 +1,5 @@
 // Applies one rule to one message: parse, evaluate `where`, build the object, fill the topic. Pure except for the
-// injected clock. Called by rule.ts for each message and by trial.ts for samples. A bad message yields an outcome with
+// injected clock. Called by split.ts for each message and by trial.ts for samples. A bad message yields an outcome with
 // a reason, never an exception.
 
 import { isUtf8 } from 'node:buffer';

@@ -1,4 +1,4 @@
-// The state of a running rule (src/addons/rules/rule.ts, pace.ts, chain.ts), over a stub broker.
+// The state of a running rule (src/addons/rules/forwarder.ts, pace.ts, chain.ts), over a stub broker.
 
 import { serialize } from 'node:v8';
 import { expect, test } from 'vitest';
