@@ -16,6 +16,7 @@ import type { StoreBackup } from '../store/store.ts';
 import type { CertificateFacts, HttpsContext, TlsServerOptions } from '../transport/transport.ts';
 import type { BridgeControl } from './bridge-control.ts';
 import type { ApiProblem, Author, Caution, ChangeResult, Json, JsonObject } from './document.ts';
+import type { GatewayInventory } from './inventory.ts';
 import type { PastControl } from './past-control.ts';
 import type { QueueControl } from './queue-control.ts';
 import type { SiteReport, SiteRow, TrialStatus } from './sites/report.ts';
@@ -32,6 +33,7 @@ export type {
   TrialResult,
 } from './bridge-control.ts';
 export type { ApiProblem, Author, Caution, ChangeResult, Json, JsonObject } from './document.ts';
+export type { GatewayFile, GatewayInventory } from './inventory.ts';
 export type { PastControl, RecordingControl } from './past-control.ts';
 export type { QueueControl, QueueMove, QueueView } from './queue-control.ts';
 
@@ -333,6 +335,8 @@ export interface ConsoleOptions {
   /** Absent where there are none. */
   readonly rules?: RuleControl;
   readonly queues?: QueueControl;
+  /** Absent unless the configuration is from a file. */
+  readonly inventory?: () => Promise<GatewayInventory>;
   /** Begins a backup of the store; absent without one. Rejects with the reason if there can be none now. */
   readonly backup?: () => Promise<StoreBackup>;
   /** Returns null if none are currently configured; absent if the gateway has none. */

@@ -3,6 +3,8 @@
 // Sources: systemctl(1), systemd.exec(5), getent(1).
 import { closeSync, fchmodSync, fchownSync, lstatSync, openSync, realpathSync, writeFileSync } from 'node:fs';
 import { basename, dirname, resolve, sep } from 'node:path';
+import { parseEnv } from 'node:util';
+import { textOrEmpty } from '../base/system/optional-files.ts';
 import { type Ask, askSystem } from './ask-system.ts';
 
 /** What the packages and the image set up. It applies where systemd does not know the unit. */
@@ -17,6 +19,7 @@ const PROPERTIES = [
   ...['User', 'Group', 'SupplementaryGroups', 'WorkingDirectory', 'StateDirectory', 'LogsDirectory'],
   ...['RuntimeDirectory', 'CacheDirectory', 'ProtectHome', 'ProtectSystem', 'PrivateTmp'],
   ...['ReadWritePaths', 'ReadOnlyPaths', 'InaccessiblePaths', 'BindPaths'],
+  ...['Environment', 'EnvironmentFiles'],
 ];
 
 /** The properties of tidegate.service; empty if systemd gives no answer. */
@@ -37,7 +40,10 @@ export interface ServiceUser {
 export async function serviceUnit(ask: Ask): Promise<ServiceUnit> {
   const answer = await ask('systemctl', ['show', 'tidegate.service', `--property=${PROPERTIES.join(',')}`]);
   const lines = [...(answer ?? '').matchAll(/^(\w+)=(.*)$/gm)];
-  return new Map(lines.map(([, name, value]) => [name, value]));
+  const unit = new Map<string, string>();
+  // A list such as EnvironmentFiles has a line for each entry.
+  for (const [, name, value] of lines) unit.set(name, unit.has(name) ? `${unit.get(name)}\n${value}` : value);
+  return unit;
 }
 
 export function wordsOf(unit: ServiceUnit, property: string): string[] {
@@ -57,6 +63,18 @@ export async function serviceUser(ask: Ask = askSystem): Promise<ServiceUser | n
   const folders = [PACKAGED.configuration, PACKAGED.state, configurationFolder(unit) ?? []].flat();
   const moreGroups = wordsOf(unit, 'SupplementaryGroups');
   return { name, uid: Number(uid), group, gid: Number(gid), moreGroups, folders, unit };
+}
+
+/** The variables and the `--set` options with which the unit starts the gateway. */
+export function serviceSettings(unit: ServiceUnit): { env: NodeJS.Dict<string>; set: string[] } {
+  const assignments = [...(unit.get('Environment') ?? '').matchAll(/"(\w+)=((?:[^"\\]|\\.)*)"|(\w+)=(\S*)/g)];
+  const own = assignments.map(([, quoted, text, name, value]) => [
+    quoted ?? name,
+    text?.replace(/\\(.)/g, '$1') ?? value,
+  ]);
+  const files = [...(unit.get('EnvironmentFiles') ?? '').matchAll(/^(.+) \(ignore_errors=\w+\)$/gm)];
+  const env = Object.assign(Object.fromEntries(own), ...files.map(([, file]) => parseEnv(textOrEmpty(file))));
+  return { env, set: [...(unit.get('ExecStart') ?? '').matchAll(/\s--set[ =](\S+=\S*)/g)].map(([, pair]) => pair) };
 }
 
 /** The file that the unit starts the gateway with, as its command has it. */

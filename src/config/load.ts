@@ -105,6 +105,12 @@ export function loadWithSource(options: LoadOptions): { loaded: Loaded; source: 
   return { loaded, source: tree };
 }
 
+/** The main file as it is named or found; null if there is none. Throws CFG-READ if one cannot be read. */
+export function mainFileOf(options: LoadOptions, snapshot = new DiskSnapshot()): string | null {
+  const { file, env = {}, cwd = process.cwd(), nanomqDefaults } = options;
+  return file ?? (nanomqDefaults ? nanomqFile(env) : undefined) ?? snapshot.once('main', () => findFile(cwd));
+}
+
 /** What the files, the environment and `--set` say together, before it is checked. */
 interface Assembled {
   readonly tree: BlockNode;
@@ -121,11 +127,7 @@ function assemble(options: LoadOptions, snapshot: DiskSnapshot, assembly: Assemb
   const { env = {}, set = [], cwd = process.cwd(), nanomqDefaults = false } = options;
   const files: string[] = [];
   const sink = new Sink();
-  const source =
-    options.text ??
-    options.file ??
-    (nanomqDefaults ? nanomqFile(env) : undefined) ??
-    snapshot.once('main', () => findFile(cwd));
+  const source = options.text ?? mainFileOf(options, snapshot);
   const main = typeof source === 'string' ? source : null;
   const complete: Completion = (written, notes) => {
     const withVariables = applyNanomqEnvironment(written, env, nanomqDefaults, notes);

@@ -102,6 +102,15 @@ export class RunningConfig implements Editor {
     }
   }
 
+  /** What the files say now; null if they are invalid. */
+  onDisk(): Loaded | null {
+    try {
+      return this.parts.load();
+    } catch {
+      return null;
+    }
+  }
+
   /** Starts all parts, first resuming any trial or rollback of the last process. Throws if a part cannot start. */
   async start(): Promise<void> {
     const { keptFile, parts } = this;

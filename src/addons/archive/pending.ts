@@ -9,26 +9,26 @@ import type { Written } from './protocol.ts';
 
 export type HistoryRows = Exclude<Written, { what: 'messages' }>;
 
-function fileOf(archive: string): string {
+export function pendingFile(archive: string): string {
   return `${archive}-pending`;
 }
 
 export async function appendPending(archive: string, written: HistoryRows): Promise<void> {
   await mkdir(dirname(archive), { recursive: true });
   // The leading newline ends a line that a power cut has left incomplete.
-  await appendFile(fileOf(archive), `\n${JSON.stringify(written)}`, { mode: 0o600 });
+  await appendFile(pendingFile(archive), `\n${JSON.stringify(written)}`, { mode: 0o600 });
 }
 
 /** 0 if there is no file. */
 export function pendingBytes(archive: string): number {
-  return sizeOrZero(fileOf(archive));
+  return sizeOrZero(pendingFile(archive));
 }
 
 /** Hands the intact lines to `write`, then deletes the file. If `write` throws, the file stays. */
 export function takePending(archive: string, write: (all: HistoryRows[]) => void): void {
   if (pendingBytes(archive) === 0) return;
-  write(readFileSync(fileOf(archive), 'utf8').split('\n').flatMap(parsed));
-  rmSync(fileOf(archive));
+  write(readFileSync(pendingFile(archive), 'utf8').split('\n').flatMap(parsed));
+  rmSync(pendingFile(archive));
 }
 
 function parsed(line: string): HistoryRows[] {

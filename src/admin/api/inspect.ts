@@ -21,6 +21,7 @@ import {
   type TypeOf,
   whole,
 } from '../http/schema.ts';
+import { INVENTORY } from '../inventory.ts';
 import { taken } from './download.ts';
 
 /** Maximum log lines per response. */
@@ -157,6 +158,16 @@ export const INSPECT_ROUTES = [
     produces: SQLITE_TYPE,
     errors: ['store'],
     handle: (_, parts) => backup(parts),
+  }),
+  route('GET /inventory', {
+    text: 'the files that the gateway uses, for `tidegate backup`',
+    role: 'admin',
+    reply: { data: INVENTORY },
+    handle: async ({ caller }, { inventory }) => {
+      if (inventory === undefined) return fail('unavailable', 'the configuration is not from a file');
+      // The texts hold secrets, which only a user of the control socket could read anyway.
+      return { data: { ...(await inventory()), ...(caller.via !== 'socket' && { texts: {} }) } };
+    },
   }),
   route('GET /certificates', {
     text: 'configured certificates: names, dates and problems',

@@ -4,7 +4,7 @@
 import { existsSync, realpathSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { isAbsolute, join } from 'node:path';
-import { namesOrEmpty } from './optional-files.ts';
+import { namesOrEmpty, textOrEmpty } from './optional-files.ts';
 
 type Env = Readonly<Record<string, string | undefined>>;
 
@@ -43,10 +43,23 @@ function names(folder: string, wanted: RegExp): string[] {
 export function runFolders(env: Env, uid: number): string[] {
   const told = absolute(env.TIDEGATE_RUN);
   if (told !== null) return [told];
-  const own = [SERVICE_FOLDER, ofUser(env, uid), join(tmpdir(), `tidegate-${uid}`)];
+  const own = [
+    SERVICE_FOLDER,
+    ofUser(env, uid),
+    join(USERS, String(uid), 'tidegate'),
+    join(tmpdir(), `tidegate-${uid}`),
+  ];
   if (uid === 0) {
     own.push(...names(USERS, /^\d+$/).map((user) => join(USERS, user, 'tidegate')));
     own.push(...names(tmpdir(), /^tidegate-\d+$/).map((name) => join(tmpdir(), name)));
   }
   return [...new Set(own)];
+}
+
+/**
+ * The folders in which control sockets are bound, for a command that lacks the gateway's environment, as under cron.
+ * The kernel lists each under the name that it was bound to, in a hidden folder (admin/http/control-socket.ts).
+ */
+export function boundFolders(): string[] {
+  return [...textOrEmpty('/proc/net/unix').matchAll(/ (\/.*)\/\.\w{6}\/s$/gm)].map(([, folder]) => folder);
 }

@@ -1,4 +1,4 @@
-// `tidegate backup FOLDER`: copies the files of a gateway (places.ts), running or stopped, and lists them (manifest.ts)
+// `tidegate backup FOLDER`: copies the files of a gateway (origin.ts), running or stopped, and lists them (manifest.ts)
 // for restore.ts. It never keeps the gateway from working or starting. The copies are made in a folder beside FOLDER,
 // which is renamed once all of them are on the disk.
 import { once } from 'node:events';
@@ -19,48 +19,33 @@ import {
 import { writeFile } from 'node:fs/promises';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
 import type { Command } from 'commander';
+import type { GatewayFile } from '../../admin/admin.ts';
 import { errorCode, errorText } from '../../base/errors.ts';
-import { maskUrl } from '../../base/net/url.ts';
 import { roomIn } from '../../base/system/disk-room.ts';
 import { sizeOrZero, textOrEmpty } from '../../base/system/optional-files.ts';
 import { replaceFileSync, syncFile, syncFolder } from '../../base/system/replace-file.ts';
 import { spawnThread } from '../../base/system/thread.ts';
 import { withNoun } from '../../base/text/plural.ts';
 import { version } from '../../base/version.ts';
-import type { Loaded, Tree } from '../../config/config.ts';
-import { loadConfig } from '../../config/load.ts';
-import { namedFiles } from '../../config/named-files.ts';
-import { variableFor } from '../../config/overrides.ts';
 import { importsOf } from '../../gateway/features/plugins/trust.ts';
 import { SQLITE_CORRUPT, SQLITE_NOTADB } from '../../store/sqlite/driver.ts';
 import { isInUse } from '../../store/sqlite/open.ts';
-import { askSystem } from '../ask-system.ts';
 import type { Context, Io } from '../command.ts';
 import { CtlClient } from '../ctl/client.ts';
 import { sizeText } from '../ctl/table.ts';
-import { isForService, serviceUnit, workingFolder } from '../service.ts';
 import { configOptions, type StartOptions } from '../start.ts';
 import { cannot, clearingUp, failed, piecesOf, printLine, sha256Of, withProgress } from './copying.ts';
 import { copyName, MANIFEST, type Manifest, manifestText, type SavedFile } from './manifest.ts';
-import { Owners } from './owners.ts';
-import { type GatewayFile, gatewayFiles } from './places.ts';
-import { gatewaysOf, type RunningGateway } from './running.ts';
+import { type BackupOrigin, originOf } from './origin.ts';
+import { Owners, withAccessLists } from './owners.ts';
 import type { CopyTask } from './worker.ts';
 
 const PRIVATE_MODE = 0o600;
+const LOG_HEADER_BYTES = 32;
 
 interface SourceFile extends GatewayFile {
   readonly real: string;
   readonly stats: Stats;
-}
-
-interface Origin {
-  readonly loaded: Loaded;
-  readonly workdir: string;
-  /** False if it is just the folder in which this command was run. */
-  readonly isWorkdirKnown: boolean;
-  /** Of the running gateway, if its control socket was found. */
-  readonly client: CtlClient | null;
 }
 
 async function backup(folder: string, options: StartOptions, io: Io): Promise<void> {
@@ -68,7 +53,7 @@ async function backup(folder: string, options: StartOptions, io: Io): Promise<vo
   if (lstatSync(target, { throwIfNoEntry: false })) throw failed(`${folder} exists; give each backup a new name`);
   const origin = await originOf(options);
   const { sources, absent } = sourcesOf(origin);
-  const omitted = [...absent, ...(await keptElsewhere(origin, sources)), ...overridesIn(origin.loaded, options)];
+  const omitted = [...absent, ...origin.omitted, ...importsIn(sources), ...unfinishedEdits(origin)];
   const neededBytes = sources.reduce((sum, { stats }) => sum + stats.size, 0);
   const { freeBytes } = roomIn(dirname(target));
   // The disk may be the gateway's own.
@@ -83,14 +68,21 @@ async function backup(folder: string, options: StartOptions, io: Io): Promise<vo
       for (const [i, source] of sources.entries()) {
         const { path, real, stats } = source;
         const name = copyName(i, path);
-        const sha256 = await copyTo(join(draft, name), source, origin, io);
+        const sha256 = await copyTo(join(draft, name), source, origin, io).catch((error: unknown) => {
+          // The gateway deletes some files when it is done with them.
+          if (source.isExpected || existsSync(real)) throw error;
+        });
+        if (sha256 === undefined) continue;
         const bytes = sizeOrZero(join(draft, name));
         files.push({ name, path, real, bytes, sha256, ...(await owners.rightsOf(stats)) });
         printLine(io.stdout, `${sizeText(bytes).padStart(9)}  ${path}`);
       }
-      const { workdir } = origin;
-      const folders = await foldersOf(files, workdir, owners);
-      const contents = { time, version, workdir, nanomq_defaults: options.nanomqDefaults === true, files, folders };
+      const { workdir, places, tables } = origin;
+      const folders = await foldersOf(files, origin, owners);
+      const listed = await withAccessLists([...new Set([...files, ...Object.values(folders)].map(({ real }) => real))]);
+      omitted.push(...listed.map((path) => `the access control list of ${path}; save it with getfacl`));
+      const about = { time, version, workdir, nanomq_defaults: options.nanomqDefaults === true };
+      const contents = { ...about, files, folders, layout: { places, tables }, omitted };
       inFolder(folder, () => {
         replaceFileSync(join(draft, MANIFEST), manifestText(contents));
         renameSync(draft, target);
@@ -112,25 +104,11 @@ function inFolder<T>(folder: string, write: () => T): T {
   }
 }
 
-async function originOf({ config: file, set, nanomqDefaults }: StartOptions): Promise<Origin> {
-  const loaded = loadConfig({ file, set, nanomqDefaults, env: process.env });
-  const [main] = loaded.files;
-  if (main === undefined) throw failed('no configuration file was found; name it with -c');
-  const cwd = process.cwd();
-  // Root also finds the sockets of strangers, who could pose as the gateway. Its own user gains nothing by that.
-  const users = [main, loaded.config.persistence.path].filter(existsSync).map((file) => statSync(file).uid);
-  const isGenuine = ({ trusted, path }: RunningGateway): boolean => trusted || users.includes(lstatSync(path).uid);
-  const all = (await gatewaysOf(main, process.env)).filter((gateway) => gateway.open && isGenuine(gateway));
-  const running = all.length === 1 ? all[0] : all.find(({ workdir }) => workdir === cwd);
-  const unit = await serviceUnit(askSystem);
-  const ofService = isForService(unit, main) ? workingFolder({ unit }) : null;
-  const known = running?.workdir ?? (ofService !== null && existsSync(ofService) ? ofService : null);
-  const client = running === undefined ? null : CtlClient.local(running.path);
-  return { loaded, workdir: known ?? cwd, isWorkdirKnown: known !== null || dirname(main) === cwd, client };
-}
-
 /** The files that exist, and a line for each that should. Throws if one cannot be read. */
-function sourcesOf({ loaded, workdir, isWorkdirKnown }: Origin): { sources: SourceFile[]; absent: string[] } {
+function sourcesOf({ main, places, workdir, isWorkdirKnown }: BackupOrigin): {
+  sources: SourceFile[];
+  absent: string[];
+} {
   const [sources, absent]: [SourceFile[], string[]] = [[], []];
   const lacking = new Set<GatewayFile['kind']>();
   const look = (file: GatewayFile, mayBeFolder: boolean): void => {
@@ -152,54 +130,42 @@ function sourcesOf({ loaded, workdir, isWorkdirKnown }: Origin): { sources: Sour
       if (isExpected) lacking.add(kind);
     }
   };
-  for (const file of gatewayFiles(loaded, workdir)) look(file, file.kind === 'input');
-  if (sources[0]?.key !== 'configuration') throw failed(`${loaded.file} is not a plain file`);
+  for (const file of places) if (file.kind !== 'folder') look(file, file.kind === 'input');
+  if (sources[0]?.key !== 'configuration') throw failed(`${main} is not a plain file`);
   if (lacking.has('store') && lacking.has('input'))
-    throw failed(`no gateway has run with ${loaded.file}: ${absent[0]}, nor does its store; name another file with -c`);
+    throw failed(`no gateway has run with ${main}: ${absent[0]}, nor does its store; name another file with -c`);
   return { sources, absent };
 }
 
-/** What the gateway needs beside the files of this configuration. */
-async function keptElsewhere({ loaded, client }: Origin, sources: readonly SourceFile[]): Promise<string[]> {
-  const { persistence, broker, tables } = loaded.config;
-  const servers = [
-    ['persistence.url', persistence.url],
-    ['broker.redis', broker.redis ?? ''],
-    ...tables.map(({ name, url }) => [`tables.${name}.url`, url]),
-  ].filter(([, url]) => url !== '');
-  const own = new Set(namedFiles(loaded.tree).map(({ path }) => path));
-  const inForce = client === null ? [] : namedFiles((await client.call('GET /config')).data as Tree);
+function importsIn(sources: readonly SourceFile[]): string[] {
   const plugins = sources.filter(({ key }) => key === 'plugins');
-  return [
-    ...servers.map(([key, url]) => `${maskUrl(url)} (${key}); use the tools of that server`),
-    ...plugins.flatMap(({ path, real }) =>
-      importsOf(textOrEmpty(real)).map((name) => `${name}, which ${path} imports`),
-    ),
-    ...inForce
-      .filter(({ path, use, isUsed }) => isUsed && use === 'store' && !own.has(path))
-      .map(({ key, path }) => `${path} (${key}), which only the running gateway names; use its --set and variables`),
-  ];
+  return plugins.flatMap(({ path, real }) =>
+    importsOf(textOrEmpty(real)).map((name) => `${name}, which ${path} imports`),
+  );
 }
 
-/** Without their values, which are often secrets. */
-function overridesIn({ variables: read = [] }: Loaded, { set = [] }: StartOptions): string[] {
-  const variables = Object.keys(process.env).filter((name) => name.startsWith(variableFor([])));
-  const names = [...read, ...variables, ...set.map((one) => `--set ${one.split('=')[0]}`)];
-  return names.length === 0 ? [] : [`${names.join(', ')}; give restore the same`];
+function unfinishedEdits({ texts }: BackupOrigin): string[] {
+  return Object.entries(texts).flatMap(([file, text]) =>
+    textOrEmpty(file) === Buffer.from(text, 'base64').toString()
+      ? []
+      : `the edit of ${file}, with which the gateway would not start; the backup has the text that it runs`,
+  );
 }
 
 /** Returns the checksum of the copy, which is then on the disk. */
-function copyTo(copy: string, source: SourceFile, origin: Origin, { stdout }: Io): Promise<string> {
+function copyTo(copy: string, source: SourceFile, origin: BackupOrigin, { stdout }: Io): Promise<string> {
   const { kind, path, real, stats } = source;
   const progress = { totalBytes: stats.size, doneBytes: () => sizeOrZero(copy) };
   return withProgress(stdout, `copy ${path}`, progress, async () => {
-    if (kind === 'input' || kind === 'state') await write(piecesOf(real), copy);
+    const inForce = origin.texts[resolve(origin.workdir, path)];
+    if (inForce !== undefined) await write([Buffer.from(inForce, 'base64')], copy);
+    else if (kind === 'input' || kind === 'state') await write(piecesOf(real), copy);
     else if (kind === 'database' && existsSync(`${real}-shm`)) {
       writeFileSync(copy, '', { mode: PRIVATE_MODE });
       await inThread({ source: real, copy });
     } else {
       const isStore = kind === 'store';
-      await (isStore && isInUse(real) ? write(await liveStore(origin), copy) : copyAtRest(real, copy));
+      await (isStore && isInUse(real) ? copyLiveStore(origin, real, copy) : copyFiles(real, copy));
       await inThread({ copy, isStore });
     }
     syncFile(copy);
@@ -207,24 +173,39 @@ function copyTo(copy: string, source: SourceFile, origin: Origin, { stdout }: Io
   });
 }
 
-function write(pieces: AsyncIterable<Buffer>, copy: string): Promise<void> {
+function write(pieces: AsyncIterable<Buffer> | Buffer[], copy: string): Promise<void> {
   return writeFile(copy, pieces, { flag: 'wx', mode: PRIVATE_MODE });
 }
 
-/** Takes no lock, which would keep a gateway from starting. */
-async function copyAtRest(database: string, copy: string): Promise<void> {
+/**
+ * Copies a database and then its log, and takes no lock, which would keep a gateway from starting. Whatever SQLite
+ * writes to the database meanwhile is also in the log, unless the log starts over, which changes its header.
+ * Source: https://www.sqlite.org/fileformat2.html, "WAL Reset".
+ */
+async function copyFiles(database: string, copy: string): Promise<void> {
   const parts = (): string[] => ['', '-wal', '-journal'].filter((ending) => existsSync(database + ending));
-  const state = (): string => String(parts().map((ending) => statSync(database + ending, { bigint: true }).mtimeNs));
-  const before = state();
+  const state = async (): Promise<string> => {
+    if (sizeOrZero(`${database}-wal`) >= LOG_HEADER_BYTES)
+      for await (const piece of piecesOf(`${database}-wal`)) return piece.toString('hex', 0, LOG_HEADER_BYTES);
+    return String(parts().map((ending) => statSync(database + ending, { bigint: true }).mtimeNs));
+  };
+  const before = await state();
   for (const ending of parts()) await write(piecesOf(database + ending), copy + ending);
-  if (state() !== before) throw new Error('it has changed meanwhile; run backup again');
+  if ((await state()) !== before) throw new Error('it has changed meanwhile; run backup again');
 }
 
-async function liveStore({ loaded, client }: Origin): Promise<AsyncIterable<Buffer>> {
-  const [main] = loaded.files;
-  if (client === null && loaded.config.httpServer === null)
-    throw new Error("it is in use, and the gateway's control socket was not found; use its user and its TIDEGATE_RUN");
-  // The gateway of another user or session may still be reached at its http_server, but TIDEGATE_URL may be any.
+/** Only the gateway can hold a busy store still. Where it cannot be asked, or its disk is full, the files may do. */
+async function copyLiveStore(origin: BackupOrigin, store: string, copy: string): Promise<void> {
+  try {
+    await write(await servedStore(origin), copy);
+  } catch (error) {
+    rmSync(copy, { force: true });
+    await copyFiles(store, copy).catch(() => Promise.reject(error));
+  }
+}
+
+async function servedStore({ main, client }: BackupOrigin): Promise<AsyncIterable<Buffer>> {
+  // The gateway of another user may still be reached at its http_server, but TIDEGATE_URL may be any.
   const gateway = client ?? (await CtlClient.open({ config: main }, { ...process.env, TIDEGATE_URL: undefined }));
   if (!(await gateway.runs(main))) throw new Error(`it is in use, but not by the gateway at ${gateway.address}`);
   return gateway.stream('POST /store/backup');
@@ -245,10 +226,17 @@ function isDamage(error: unknown): boolean {
   return code === SQLITE_CORRUPT || code === SQLITE_NOTADB;
 }
 
-async function foldersOf(files: readonly SavedFile[], workdir: string, owners: Owners): Promise<Manifest['folders']> {
+async function foldersOf(
+  files: readonly SavedFile[],
+  origin: BackupOrigin,
+  owners: Owners,
+): Promise<Manifest['folders']> {
+  const { workdir, places } = origin;
   const folders: Manifest['folders'] = {};
-  for (const file of files.flatMap(({ path, real }) => [resolve(workdir, path), real]))
-    for (let at = dirname(file); !(at in folders); at = dirname(at))
+  const bare = places.flatMap(({ kind, path }) => (kind === 'folder' ? resolve(workdir, path) : [])).filter(existsSync);
+  const filled = files.flatMap(({ path, real }) => [resolve(workdir, path), real].map(dirname));
+  for (const folder of [...filled, ...bare])
+    for (let at = folder; !(at in folders); at = dirname(at))
       folders[at] = { real: realpathSync(at), ...(await owners.rightsOf(statSync(at))) };
   return folders;
 }

@@ -10,12 +10,15 @@ import { printable, sizeText } from '../ctl/table.ts';
 
 /** For the list and the configuration, which are read whole. */
 const MAX_READ_BYTES = 64 * 1024 * 1024;
+/** What SQLite keeps beside a database. They belong to that very file, and would damage another of its name. */
+export const COMPANIONS = ['-wal', '-shm', '-journal'] as const;
+
 const PIECE_BYTES = 1024 * 1024;
 const PROGRESS_MS = 2000;
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
 /** Throws for a link, a folder, a device or a pipe. */
-function openPlain(path: string): number {
+export function openPlain(path: string): number {
   if (!lstatSync(path).isFile()) throw new Error('it is not a plain file');
   return openSync(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
 }

@@ -4,6 +4,7 @@ import { hash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import * as v from 'valibot';
+import { INVENTORY } from '../../admin/inventory.ts';
 import { cannot, failed, readPlain } from './copying.ts';
 
 export const MANIFEST = 'backup.json';
@@ -37,6 +38,10 @@ const CONTENTS = v.object({
   files: v.pipe(v.array(SAVED_FILE), v.nonEmpty()),
   /** All folders on the way to the files. */
   folders: v.record(ABSOLUTE, v.object({ real: ABSOLUTE, ...RIGHTS.entries })),
+  /** All places of the gateway, also those without a file. 1.4.0 did not record this. */
+  layout: v.optional(v.pick(INVENTORY, ['places', 'tables'])),
+  /** What the gateway needs besides the backup. */
+  omitted: v.optional(v.array(v.string())),
 });
 
 export type FileRights = v.InferOutput<typeof RIGHTS>;

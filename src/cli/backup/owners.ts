@@ -48,6 +48,13 @@ export class Owners {
   }
 }
 
+/** Those of the paths that have an access control list, which `ls` marks with a plus. Node.js cannot read one. */
+export async function withAccessLists(paths: readonly string[]): Promise<string[]> {
+  const marked: string[] = [];
+  for (const path of paths) if ((await askSystem('ls', ['-ldn', '--', path]))?.[10] === '+') marked.push(path);
+  return marked;
+}
+
 /** False if the user or the file system may not. EINVAL: the id does not exist in this container. */
 function isAllowed(change: () => void): boolean {
   try {

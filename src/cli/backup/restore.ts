@@ -1,7 +1,7 @@
-// `tidegate restore FOLDER`: puts the files of a backup (backup.ts) back. It checks every copy, reads the configuration
-// from the backup, and plans one step for each place that this names (places.ts). It then writes drafts beside their
-// places, and only when all are on the disk, renames the old files aside and the drafts into place. No file is deleted
-// or overwritten, so after a kill the same command completes the work.
+// `tidegate restore FOLDER`: puts the files of a backup (backup.ts) back. It plans one step for each place of the
+// gateway (layout.ts), and checks the copies. It then writes drafts beside their places, and only when all are on the
+// disk, renames the old files aside and the drafts into place. No file is deleted or overwritten, so after a kill the
+// same command completes the work. It does not depend on the configuration, which a later release may refuse.
 import {
   closeSync,
   constants,
@@ -17,22 +17,22 @@ import {
 } from 'node:fs';
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import type { Command } from 'commander';
+import type { GatewayFile } from '../../admin/admin.ts';
 import { GatewayError } from '../../base/errors.ts';
 import { syncFolder } from '../../base/system/replace-file.ts';
+import { systemErrorText } from '../../base/system/system-error.ts';
 import { withNoun } from '../../base/text/plural.ts';
-import type { Loaded } from '../../config/config.ts';
 import { dropInNames, FOLDER } from '../../config/drop-ins.ts';
-import { loadConfig } from '../../config/load.ts';
-import { DiskSnapshot, GivenFiles } from '../../config/snapshot.ts';
+import { DiskSnapshot } from '../../config/snapshot.ts';
 import { realOf } from '../../gateway/features/changes/file-access.ts';
 import { isInUse } from '../../store/sqlite/open.ts';
 import type { Context, Io } from '../command.ts';
 import { liesIn } from '../service.ts';
 import { collect } from '../usage.ts';
-import { cannot, clearingUp, failed, printLine, readPlain, sha256Of, withProgress } from './copying.ts';
+import { COMPANIONS, cannot, clearingUp, failed, printLine, sha256Of, withProgress } from './copying.ts';
+import { Custody, isTrustedLink, type Layout, layoutOf } from './layout.ts';
 import { type Manifest, readManifest, type SavedFile } from './manifest.ts';
 import { Owners } from './owners.ts';
-import { COMPANIONS, type GatewayFile, gatewayFiles } from './places.ts';
 import { gatewaysOf } from './running.ts';
 
 interface RestoreOptions {
@@ -50,6 +50,8 @@ interface RestoreStep {
   readonly saved?: SavedFile;
   /** The endings of the files that belong to this place. */
   readonly endings: readonly string[];
+  /** Why the file that is there stays, if it does. */
+  readonly left?: string;
 }
 
 type Rename = readonly [from: string, to: string];
@@ -72,31 +74,30 @@ class Restoration {
 
   async run({ dryRun, force, table, set }: RestoreOptions): Promise<void> {
     const { io, manifest } = this;
-    for (const saved of manifest.files) await this.read(saved, `use ${this.copyOf(saved)}`);
-    const loaded = this.configuration(set);
+    const saved = (path: string): boolean => manifest.files.some((one) => this.placeOf(one) === path);
     if (table !== undefined && !isThere(this.main))
       throw failed(`there is no ${this.main}; if the gateway's folder has moved, name it with --workdir`);
-    const places = gatewayFiles(loaded, this.workdir);
-    const all = this.stepsFor(places, table && this.filesOfTables(loaded, table));
-    const steps: RestoreStep[] = [];
-    for (const step of all) if (!(await this.isInPlace(step))) steps.push(step);
+    const { places, tables } = layoutOf(manifest, this.folder, this.workdir, set);
+    const only = table && this.filesOfTables(tables, table, saved);
+    for (const one of manifest.files)
+      if (only?.includes(this.placeOf(one)) !== false) await this.read(one, `use ${this.copyOf(one)}`);
+    const all = this.stepsFor(places, only);
+    const differing: RestoreStep[] = [];
+    for (const step of all) if (!(await this.isInPlace(step))) differing.push(step);
+    const steps = differing.filter(({ left }) => left === undefined);
     const obstacle = (await this.whoRuns(places)) ?? (force ? null : whatIsInTheWay(steps));
     if (obstacle !== null && !dryRun) throw failed(obstacle);
-    const lines = all.map((step) => (steps.includes(step) ? lineOf(step) : `unchanged  ${step.path}`));
+    const lostLinks = table === undefined ? this.lostLinks(steps) : [];
+    const lines = all.map((step) => (differing.includes(step) ? lineOf(step) : `unchanged  ${step.path}`));
     if (!dryRun && steps.length > 0) await this.carryOut(steps, places, table ? undefined : all[0]);
+    if (!dryRun && table === undefined) await this.makeBareFolders(places);
     for (const line of lines) printLine(io.stdout, line);
+    for (const text of lostLinks) printLine(io.stderr, `warning: ${text}`);
+    for (const text of (table ? [] : manifest.omitted) ?? []) printLine(io.stderr, `not in the backup: ${text}`);
     if (obstacle !== null) printLine(io.stderr, `warning: ${obstacle}`);
     for (const owner of this.owners.missed)
       printLine(io.stderr, `warning: ${owner} has not got its files: it does not exist here, or this takes root`);
     printLine(io.stdout, `the backup of ${manifest.time} is ${dryRun ? 'intact; this was a dry run' : 'restored'}`);
-  }
-
-  private configuration(set: RestoreOptions['set']): Loaded {
-    const { files, nanomq_defaults: nanomqDefaults } = this.manifest;
-    const snapshot = new GivenFiles(
-      new Map(files.map((one) => [this.placeOf(one), () => readPlain(this.copyOf(one))])),
-    );
-    return loadConfig({ file: this.main, set, nanomqDefaults, env: process.env, snapshot });
   }
 
   private carryOut(steps: readonly RestoreStep[], places: readonly GatewayFile[], main?: RestoreStep): Promise<void> {
@@ -133,38 +134,53 @@ class Restoration {
   }
 
   /** A file is restored whole, so no table in it may be overlooked. */
-  private filesOfTables({ config: { tables } }: Loaded, names: readonly string[]): string[] {
+  private filesOfTables(
+    tables: Layout['tables'],
+    names: readonly string[],
+    isSaved: (path: string) => boolean,
+  ): string[] {
+    const files = new Map(Object.entries(tables).map(([name, path]) => [name, this.placeOf({ path })]));
     return names.map((name) => {
-      const table = tables.find((one) => one.name === name && one.path !== '');
-      const path = table && this.placeOf(table);
-      if (path === undefined || !this.manifest.files.some((saved) => this.placeOf(saved) === path))
-        throw failed(`the backup has no table ${name}`);
-      const other = tables.find((one) => this.placeOf(one) === path && !names.includes(one.name));
-      if (other !== undefined) throw failed(`the table ${other.name} is in ${path} too; add --table ${other.name}`);
+      const path = files.get(name);
+      if (path === undefined || !isSaved(path))
+        throw failed(`the backup has no table ${name}; it has ${[...files.keys()].join(', ') || 'none'}`);
+      const [other] = [...files].find(([one, file]) => file === path && !names.includes(one)) ?? [];
+      if (other !== undefined) throw failed(`the table ${other} is in ${path} too; add --table ${other}`);
       return path;
     });
   }
 
   /** Throws if the backup has a file for any other place. @param only absent = all */
   private stepsFor(places: readonly GatewayFile[], only?: readonly string[]): RestoreStep[] {
-    const kinds = new Map(places.map((place) => [this.placeOf(place), place.kind]));
+    const files = places.filter(({ kind }) => kind !== 'folder');
+    const kinds = new Map(files.map((place) => [this.placeOf(place), place.kind]));
+    const keys = new Map(files.map((place) => [this.placeOf(place), place.key]));
+    const written = [...kinds].flatMap(([path, kind]) => (kind === 'input' ? [] : path));
+    const custody = new Custody(this.workdir, [this.main, ...written]);
     const wanted = new Map<string, SavedFile | undefined>();
     for (const saved of this.manifest.files) {
       const path = this.placeOf(saved);
       if (!kinds.has(path) && kinds.get(dirname(path)) !== 'input')
-        throw failed(`the backup's configuration does not name ${path}; does it need --set or a variable?`);
+        throw failed(`the backup has a file for ${path}, which its configuration does not name`);
       wanted.set(path, saved);
     }
     // These would mix with what is restored.
     const dropIns = join(dirname(this.main), FOLDER);
     const others = [
       ...dropInNames(dropIns, undefined, new DiskSnapshot()).map((name) => join(dropIns, name)),
-      ...[...kinds].flatMap(([path, kind]) => (kind !== 'input' && isThere(path) ? path : [])),
+      ...written.filter(isThere),
     ];
     for (const path of others) if (!wanted.has(path)) wanted.set(path, undefined);
     const steps = new Map<string, RestoreStep>();
     for (const [named, saved] of wanted) {
       if (only?.includes(named) === false) continue;
+      const place = kinds.has(named) ? named : dirname(named);
+      const isConfiguration = named === this.main || keys.get(place) === 'configuration';
+      const left = saved && kinds.get(place) === 'input' ? custody.whyLeft(named, saved, place, isConfiguration) : null;
+      if (left !== null) {
+        steps.set(named, { path: named, saved, endings: [''], left });
+        continue;
+      }
       const path = this.withoutLinks(named, saved);
       if (statSync(path, { throwIfNoEntry: false })?.isFile() === false) throw failed(`${path} is not a plain file`);
       const isDatabase = kinds.get(named) === 'store' || kinds.get(named) === 'database';
@@ -173,15 +189,55 @@ class Restoration {
     return [...steps.values()];
   }
 
-  /** A link counts only if it leads where it did at the backup. Any other in the file's own place is in the way. */
+  /**
+   * A link in the file's own place counts only if it leads where it did at the backup; any other is in the way. A link
+   * to a folder is the user's choice of a disk.
+   */
   private withoutLinks(path: string, saved: SavedFile | undefined): string {
     if (realOf(path) === saved?.real) return saved.real;
-    const [folder, real] = [dirname(path), realOf(dirname(path))];
-    if (real === folder || this.manifest.folders[folder]?.real === real) return join(real, basename(path));
-    throw failed(`${folder} leads to ${real} through a link that the backup did not have; put a folder in its place`);
+    for (let at = dirname(path); at !== dirname(at); at = dirname(at)) {
+      const real = realOf(at);
+      if (!lstatSync(at, { throwIfNoEntry: false })?.isSymbolicLink() || this.savedFolder(at)?.real === real) continue;
+      if (!existsSync(at)) throw failed(`${at} leads to ${real}, which does not exist; mount its disk, or create it`);
+      if (!isTrustedLink(at)) throw failed(`${at} leads to ${real} through a link of another user; make it yourself`);
+    }
+    return join(realOf(dirname(path)), basename(path));
   }
 
-  private async isInPlace({ path, saved, endings }: RestoreStep): Promise<boolean> {
+  /** The links on the way to the restored files that the gateway had, and that are not there. */
+  private lostLinks(steps: readonly RestoreStep[]): string[] {
+    const { folders, workdir } = this.manifest;
+    const ways = steps.flatMap(({ saved }): [string, string][] => {
+      if (saved === undefined) return [];
+      const path = resolve(workdir, saved.path);
+      const above = Object.entries(folders).filter(([folder]) => liesIn(path, [folder]));
+      return [[path, saved.real], ...above.map(([folder, { real }]): [string, string] => [folder, real])];
+    });
+    return [...new Map(ways)].flatMap(([was, real]) => {
+      const wasLink = real !== join(folders[dirname(was)]?.real ?? dirname(was), basename(was));
+      const path = liesIn(was, [workdir]) ? join(this.workdir, relative(workdir, was)) : was;
+      if (!wasLink || lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink()) return [];
+      return `${path} was a link to ${real}, and is restored without it; to keep it there, make the link first`;
+    });
+  }
+
+  private savedFolder(folder: string): Manifest['folders'][string] | undefined {
+    const { workdir, folders } = this.manifest;
+    return folders[liesIn(folder, [this.workdir]) ? join(workdir, relative(this.workdir, folder)) : folder];
+  }
+
+  /** The folders of sockets and logs. The data is back by now, so a folder that cannot be made is only named. */
+  private async makeBareFolders(places: readonly GatewayFile[]): Promise<void> {
+    for (const folder of places.filter(({ kind }) => kind === 'folder').map((place) => this.placeOf(place))) {
+      if (this.savedFolder(folder) === undefined) continue;
+      await this.makeFolder(folder).catch((error: unknown) =>
+        printLine(this.io.stderr, `warning: cannot create ${folder}: ${systemErrorText(error)}`),
+      );
+    }
+  }
+
+  private async isInPlace({ path, saved, endings, left }: RestoreStep): Promise<boolean> {
+    if (left !== undefined) return (await sha256Of(realOf(path)).catch(() => null)) === saved?.sha256;
     const stats = lstatSync(path, { throwIfNoEntry: false });
     if (saved === undefined || !stats?.isFile() || stats.size !== saved.bytes) return false;
     if (endings.some((ending) => ending !== '' && isThere(path + ending))) return false;
@@ -218,8 +274,7 @@ class Restoration {
   private async makeFolder(folder: string): Promise<void> {
     if (existsSync(folder)) return;
     await this.makeFolder(dirname(folder));
-    const { workdir, folders } = this.manifest;
-    const rights = folders[liesIn(folder, [this.workdir]) ? join(workdir, relative(this.workdir, folder)) : folder];
+    const rights = this.savedFolder(folder);
     const draft = draftOf(folder);
     if (!isThere(draft)) mkdirSync(draft);
     const fd = openSync(draft, constants.O_DIRECTORY | constants.O_NOFOLLOW);
@@ -252,7 +307,8 @@ function asideOf({ path, endings }: RestoreStep): Rename[] {
 }
 
 function lineOf(step: RestoreStep): string {
-  const { path, saved } = step;
+  const { path, saved, left } = step;
+  if (left !== undefined) return `left alone ${path}: ${left}; its copy in the backup is ${saved?.name}`;
   const aside = asideOf(step).at(-1)?.[1];
   if (saved === undefined) return `set aside  ${path} as ${basename(aside ?? '')}`;
   const rights = `${path} (${saved.user}:${saved.group} ${saved.mode})`;
@@ -306,7 +362,7 @@ export function registerRestore(program: Command, { io }: Context): void {
     .option('--force', 'rename existing files to NAME.old')
     .option('--table <name>', 'restore only this table; may be repeated', collect)
     .option('--workdir <folder>', 'where relative paths begin (default: as at the backup)')
-    .option('--set <key=value>', 'as given to backup', collect)
+    .option('--set <key=value>', 'as given to the backup, if 1.4.0 has made it', collect)
     .action((folder: string, options: RestoreOptions) =>
       new Restoration(folder, readManifest(folder), options.workdir, io).run(options),
     );

@@ -1,6 +1,6 @@
 // Finds the gateways that run a configuration on this machine.
 import { readlinkSync } from 'node:fs';
-import { markOf } from '../../base/system/run-folder.ts';
+import { boundFolders, markOf, runFolders } from '../../base/system/run-folder.ts';
 import { CtlClient } from '../ctl/client.ts';
 import { type Env, type LocalGateway, localGateways } from '../ctl/local.ts';
 
@@ -12,7 +12,9 @@ export interface RunningGateway extends LocalGateway {
 /** A gateway that does not answer, or whose control socket is out of reach, shows only by its lock on the store. */
 export async function gatewaysOf(main: string, env: Env): Promise<RunningGateway[]> {
   const found: RunningGateway[] = [];
-  for (const gateway of await localGateways(env)) {
+  const uid = process.getuid?.() ?? -1;
+  const folders = new Set([...runFolders(env, uid), ...(env.TIDEGATE_RUN ? [] : boundFolders())]);
+  for (const gateway of await localGateways(env, uid, undefined, [...folders])) {
     const { mark, path, pid } = gateway;
     const isOurs =
       mark === undefined

@@ -25,9 +25,10 @@ export async function localGateways(
   env: Env,
   uid: number = process.getuid?.() ?? -1,
   wanted?: string,
+  folders: readonly string[] = runFolders(env, uid),
 ): Promise<LocalGateway[]> {
   const found: LocalGateway[] = [];
-  for (const folder of runFolders(env, uid)) {
+  for (const folder of folders) {
     const chosen = folder === SERVICE_FOLDER || folder === env.TIDEGATE_RUN;
     for (const { name, owner } of socketsIn(folder, uid)) {
       const trusted = chosen || owner === uid || owner === 0 || String(owner) === env.SUDO_UID;

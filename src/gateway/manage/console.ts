@@ -273,6 +273,10 @@ export class Web {
         },
         logTail: this.logLines(),
         store: () => storeView(metrics, current.config.persistence),
+        inventory:
+          current.keptFile === null
+            ? undefined
+            : async () => (await import('./inventory.ts')).runningInventory(current),
         backup: broker.journal.backup?.bind(broker.journal),
         pages: first === null ? null : await loadPages(),
         ready,

@@ -1,11 +1,22 @@
 // `tidegate backup`, judged by what a restored gateway has.
-import { chmodSync, existsSync, mkdirSync, readdirSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import path from 'node:path';
 import { expect, test } from 'vitest';
-import { gatewayFiles } from '../../../src/cli/backup/places.ts';
 import { loadConfig } from '../../../src/config/load.ts';
+import { inventoryOf } from '../../../src/gateway/manage/inventory.ts';
 import { tempFolder } from '../../harness/folders.ts';
 import { freePort } from '../../harness/port.ts';
+import { poll } from '../../harness/wait.ts';
 import { CONF, contentsOf, MAIN_FILE, ODD, Plant } from './plant.ts';
 
 async function rebuild(plant: Plant): Promise<void> {
@@ -119,8 +130,8 @@ test('it names what it cannot copy, and shows no password', async () => {
       'data/tidegate-archive.db (record.path), which does not exist',
       expect.stringMatching(/^postgres:\/\/ann:\*\*\*@.* \(persistence.url\)/),
       expect.stringMatching(/^mysql:\/\/ann:\*\*\*@.* \(tables.far.url\)/),
+      'TIDEGATE__tables__far__password; start the restored gateway with the same',
       './helper.mjs, which plugin.mjs imports',
-      'TIDEGATE__tables__far__password; give restore the same',
       '',
     ],
   ]);
@@ -134,7 +145,7 @@ test('it names what it cannot copy, and shows no password', async () => {
 test('it names the variables that its configuration reads', async () => {
   const plant = await Plant.create(`${CONF}auth.password.ann = \${PW}\nmqtt.max_qos = \${?UNSET}`);
   expect((await plant.save({ env: { PW: 'secret' } })).stderr).toContain(
-    'not in the backup: PW; give restore the same',
+    'not in the backup: PW; start the restored gateway with the same',
   );
 });
 
@@ -143,11 +154,71 @@ test('it makes no backup of a sample with which no gateway has run', async () =>
   expect(await plant.save()).toMatchObject({ code: 1, stderr: expect.stringContaining('no gateway has run') });
 });
 
-test('it names a table that only the running gateway has', async () => {
-  const plant = await Plant.create(`${CONF}tables.extra.path = extra.db`);
+test.each([
+  ['a table that only it has', CONF],
+  ['an unfinished edit', `${CONF}mqtt {`],
+])('a running gateway is saved whole without its environment, beside %s', async (_, edited) => {
+  const env = { TIDEGATE__persistence__path: 'disk/own.db', PW: 'secret', XDG_RUNTIME_DIR: tempFolder() };
+  const conf = `${CONF}tables.extra.path = extra.db\nbridges.mqtt.off { enable = false, server = "mqtt://h", password = \${PW} }`;
+  const plant = await Plant.create(conf, { ...env, TIDEGATE_RUN: '' });
+  await plant.gateway.start();
+  await plant.publish('1');
+  await poll(() => existsSync(plant.at('extra.db-shm')) && existsSync(plant.at('disk/own-archive.db-shm')));
+  plant.gateway.conf = edited;
+  const { code, stderr } = await plant.save({ cwd: '/' });
+  expect([code, stderr.includes('the edit of')]).toEqual([0, edited !== CONF]);
+  await plant.gateway.kill();
+  rmSync(plant.folder, { recursive: true });
+  expect((await plant.restore()).stderr).toContain('TIDEGATE__persistence__path; start the restored gateway');
+  expect(existsSync(plant.at('extra.db'))).toBe(true);
+  await plant.gateway.start();
+  const client = await plant.client();
+  await client.subscribe('sensor/#');
+  await expect.poll(() => client.messages).toHaveLength(1);
+});
+
+test('the store of a stopped service is found by the variables of its unit', async () => {
+  const plant = await Plant.create(`${CONF}auth.password.ann = \${PW}`, {
+    TIDEGATE__persistence__path: 'a b.db',
+    PW: 'x',
+  });
+  await plant.gateway.start();
+  await plant.gateway.stop();
+  const unit = [
+    `ExecStart={ path=tidegate ; argv[]=tidegate start -c ${plant.at(MAIN_FILE)} }`,
+    `WorkingDirectory=${plant.folder}`,
+    'Environment=MALLOC_ARENA_MAX=1 "TIDEGATE__persistence__path=a b.db"',
+    `EnvironmentFiles=${tempFolder({ secrets: 'PW="x"' })}/secrets (ignore_errors=no)`,
+    'EnvironmentFiles=/nonexistent (ignore_errors=yes)',
+  ];
+  const bin = tempFolder();
+  writeFileSync(`${bin}/systemctl`, `#!/bin/sh\ncat <<'END'\n${unit.join('\n')}\nEND\n`, { mode: 0o755 });
+  const { stdout } = await plant.save({ cwd: '/', env: { PATH: `${bin}:${process.env.PATH}` } });
+  expect(stdout).toMatch(/ a b\.db$/m);
+});
+
+test('history that waits and the folder of a socket are saved; unkept changes and access lists are named', async () => {
+  const plant = await Plant.create(`${CONF}listeners.unix.path = "{dir}/sockets/mqtt"`);
+  mkdirSync(plant.at('sockets'));
+  chmodSync(plant.at('sockets'), 0o2770);
   await plant.start();
-  plant.gateway.conf = CONF;
-  expect((await plant.save()).stderr).toContain('extra.db (tables.extra.path), which only the running gateway names');
+  plant.write('data/t-archive.db-pending', 'rows');
+  await plant.run(['ctl', 'set', 'mqtt.max_qos=1']);
+  // Not every file system has access control lists, so `ls` only claims one.
+  const bin = tempFolder();
+  const ls = '#!/bin/sh\ncase "$3" in */rows.db) echo -rw-r-----+ ;; *) echo "-rw-r----- " ;; esac\n';
+  writeFileSync(`${bin}/ls`, ls, { mode: 0o755 });
+  const { stderr } = await plant.save({ env: { PATH: `${bin}:${process.env.PATH}` } });
+  expect(stderr.replaceAll('not in the backup: ', '').split('\n')).toEqual([
+    'the change of mqtt.max_qos, which was not kept',
+    `the access control list of ${plant.at('data/rows.db')}; save it with getfacl`,
+    '',
+  ]);
+  await plant.gateway.kill();
+  rmSync(plant.folder, { recursive: true });
+  expect((await plant.restore()).stderr).toBe(stderr);
+  expect(readFileSync(plant.at('data/t-archive.db-pending'), 'utf8')).toBe('rows');
+  expect(statSync(plant.at('sockets')).mode & 0o7777).toBe(0o2770);
 });
 
 test('it makes no backup in the wrong working folder, of a damaged database, or over anything', async () => {
@@ -176,7 +247,7 @@ test("the store comes before the tables, also if NanoMQ's block names it", () =>
   const folder = tempFolder({
     [MAIN_FILE]: 'tables.a.path = a.db, sqlite.mounted_file_path = old, record.path = r.db',
   });
-  const files = gatewayFiles(loadConfig({ file: path.join(folder, MAIN_FILE) }), folder);
+  const files = inventoryOf([loadConfig({ file: path.join(folder, MAIN_FILE) })], folder).places;
   const databases = files.filter(({ kind }) => kind === 'store' || kind === 'database');
   expect(databases.map((one) => one.path)).toEqual(['old/tidegate.db', 'a.db', 'r.db']);
 });

@@ -1,5 +1,5 @@
 // A backup and a restore that are killed at drawn moments, or meet a full disk, destroy nothing.
-import { cpSync, existsSync, readdirSync, rmSync } from 'node:fs';
+import { cpSync, existsSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
 import path from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { tempFolder } from '../../harness/folders.ts';
@@ -91,6 +91,30 @@ test.each(['SIGKILL', 'ENOSPC'])('a restore that meets %s keeps all old files, a
 });
 
 describe.skipIf(!canMount())('a full disk (needs root and loop devices)', () => {
+  test("does not keep a running gateway's acknowledged readings from a backup on another disk", async () => {
+    const disk = new TestDisk(16);
+    const plant = await Plant.create();
+    onTestFinished(async () => {
+      await plant.gateway.kill();
+      disk.remove();
+    });
+    symlinkSync(disk.folder, plant.at('data'));
+    await plant.start();
+    const client = await plant.client();
+    let stored = 0;
+    while ((await client.publish(`kept/${stored}`, 'x'.repeat(20_000), true)) === 'puback 0')
+      if (++stored === 10) disk.fill(0);
+    expect(await plant.save()).toMatchObject({ code: 0 });
+    await plant.gateway.kill();
+    rmSync(plant.at('data'));
+    expect((await plant.restore()).code).toBe(0);
+    await plant.gateway.start();
+    const reader = await plant.client();
+    await reader.subscribe('kept/#');
+    expect(stored).toBeGreaterThan(3);
+    await expect.poll(() => reader.messages.length).toBeGreaterThanOrEqual(stored);
+  });
+
   test('ends a backup and a restore, which leave nothing behind', async () => {
     const plant = await Plant.afterCrash();
     const disk = new TestDisk(16);

@@ -42,18 +42,20 @@ export class Plant {
   readonly folder: string;
   /** Does not exist at first. */
   readonly backup = path.join(tempFolder(), 'monday');
-  private readonly env = { TIDEGATE_RUN: tempFolder() };
+  private readonly env: { readonly TIDEGATE_RUN: string };
   private readonly main: string;
 
-  private constructor(program: Awaited<ReturnType<typeof gatewayProgram>>, conf: string) {
+  private constructor(program: Awaited<ReturnType<typeof gatewayProgram>>, conf: string, env: Record<string, string>) {
     this.main = program.main;
-    this.gateway = new KillGateway(program, conf, { env: this.env });
+    this.env = { TIDEGATE_RUN: env.TIDEGATE_RUN ?? tempFolder() };
+    this.gateway = new KillGateway(program, conf, { env: { ...this.env, ...env } });
     this.folder = this.gateway.folder;
     for (const [name, text] of Object.entries(FILES)) this.write(name, text);
   }
 
-  static async create(conf = CONF): Promise<Plant> {
-    const plant = new Plant(await gatewayProgram(), conf);
+  /** @param env of the gateway, and not of the commands */
+  static async create(conf = CONF, env: Record<string, string> = {}): Promise<Plant> {
+    const plant = new Plant(await gatewayProgram(), conf, env);
     onTestFinished(() => plant.gateway.kill());
     return plant;
   }

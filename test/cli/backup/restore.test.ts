@@ -5,6 +5,7 @@ import {
   chmodSync,
   chownSync,
   cpSync,
+  lchownSync,
   mkdirSync,
   readFileSync,
   renameSync,
@@ -15,8 +16,10 @@ import {
   writeFileSync,
 } from 'node:fs';
 import path from 'node:path';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
+import { type Manifest, readManifest } from '../../../src/cli/backup/manifest.ts';
 import { tempFolder } from '../../harness/folders.ts';
+import { canMount } from '../../harness/mounts.ts';
 import { CONF, contentsOf, MAIN_FILE, ODD, Plant } from './plant.ts';
 
 async function expectRefusal(plant: Plant, text: string, ...words: string[]): Promise<void> {
@@ -142,13 +145,13 @@ test('a forged list neither leads a file elsewhere nor makes it set-user-id', as
   expect([statSync(plant.at(MAIN_FILE)).mode & 0o7777, contentsOf(outside)]).toEqual([0o755, {}]);
 });
 
-test('it writes through no new link, and sets no folder aside', async () => {
+test('it writes through no new link to a file, and sets no folder aside', async () => {
   const plant = await Plant.afterCrash();
   const outside = tempFolder({ victim: 'untouched' });
   const untouched = contentsOf(outside);
   rmSync(plant.at('data'), { recursive: true });
-  symlinkSync(outside, plant.at('data'));
-  await expectRefusal(plant, 'through a link', '--force');
+  symlinkSync(`${outside}/unmounted`, plant.at('data'));
+  await expectRefusal(plant, 'mount its disk', '--force');
   rmSync(plant.at('data'));
   mkdirSync(plant.at('data/rows.db'), { recursive: true });
   await expectRefusal(plant, 'rows.db is not a plain file', '--force');
@@ -177,14 +180,116 @@ test('links that the gateway had at the backup stay, and get its files', async (
   expect(contentsOf(disk)).toHaveProperty(['rows.db']);
 });
 
-test('a place that --set has named needs it again', async () => {
+test('a link to a second disk is named if it is lost, and followed once the user has made one', async () => {
   const plant = await Plant.create();
-  const set = ['--set', 'auth.password_file=users'];
-  plant.write('users', '');
-  await plant.run(['backup', '-c', MAIN_FILE, plant.backup, ...set]);
-  rmSync(plant.at('users'));
-  await expectRefusal(plant, 'does it need --set');
-  expect((await plant.restore(...set)).stdout).toMatch(/^create .*\/users /m);
+  const [disk, newDisk] = [tempFolder(), tempFolder()];
+  symlinkSync(disk, plant.at('data'));
+  plant.write('data/rows.db', '');
+  await plant.save();
+  rmSync(plant.at('data'));
+  expect((await plant.restore()).stderr).toContain(`warning: ${plant.at('data')} was a link to ${disk},`);
+  rmSync(plant.at('data'), { recursive: true });
+  symlinkSync(newDisk, plant.at('data'));
+  expect((await plant.restore()).stderr).not.toContain('warning');
+  expect(Object.keys(contentsOf(newDisk))).toEqual(['rows.db']);
+});
+
+test.skipIf(process.getuid?.() !== 0)(
+  "root does not follow a stranger's link to its own folder (needs root)",
+  async () => {
+    const plant = await Plant.afterCrash();
+    rmSync(plant.at('data'), { recursive: true });
+    symlinkSync(tempFolder(), plant.at('data'));
+    lchownSync(plant.at('data'), 54_321, 54_321);
+    await expectRefusal(plant, 'a link of another user', '--force');
+  },
+);
+
+test.each(['outside', 'inside'])('certificates that another program renews %s the folder stay', async (where) => {
+  const system = tempFolder({ 'authorities/0a0a0a0a.0': 'distrusted since', 'authorities/0b0b0b0b.0': 'old' });
+  const certbot = where === 'outside' ? tempFolder() : '{dir}/certbot';
+  const plant = await Plant.create(`${CONF}bridges.mqtt.off { enable = false, server = "mqtts://h"
+    ssl { cacertfile = "${system}/authorities", certfile = "${certbot}/live.pem", keyfile = own.key } }`);
+  const folder = certbot.replace('{dir}', plant.folder);
+  const renew = (name: string): void => {
+    mkdirSync(folder, { recursive: true });
+    writeFileSync(`${folder}/${name}`, name);
+    rmSync(`${folder}/live.pem`, { force: true });
+    symlinkSync(name, `${folder}/live.pem`);
+  };
+  renew('1.pem');
+  plant.write('own.key', 'saved');
+  await plant.save();
+  renew('2.pem');
+  plant.write('own.key', 'spoilt');
+  rmSync(`${system}/authorities/0a0a0a0a.0`);
+  writeFileSync(`${system}/authorities/0b0b0b0b.0`, 'new');
+  const before = [contentsOf(folder), contentsOf(system)];
+  const { code, stdout } = await plant.restore('--force');
+  expect([code, stdout.match(/^left alone /gm)?.length]).toEqual([0, 3]);
+  expect([contentsOf(folder), contentsOf(system)]).toEqual(before);
+  expect(readFileSync(plant.at('own.key'), 'utf8')).toBe('saved');
+
+  // On a new machine, the gateway needs the copies.
+  for (const gone of [folder, system]) rmSync(gone, { recursive: true });
+  expect((await plant.restore()).code).toBe(0);
+  expect([readFileSync(`${folder}/live.pem`, 'utf8'), Object.keys(contentsOf(system)).length]).toEqual(['1.pem', 2]);
+});
+
+test.skipIf(!canMount())(
+  'a file that is mounted stays, and the rest is restored (needs root and loop devices)',
+  async () => {
+    const plant = await Plant.afterCrash();
+    const mounted = plant.at('parts/tables.conf');
+    execFileSync('mount', ['--bind', `${tempFolder({ other: '# other' })}/other`, mounted]);
+    onTestFinished(() => void execFileSync('umount', [mounted]));
+    const { code, stdout } = await plant.restore('--force');
+    expect([code, stdout]).toEqual([0, expect.stringContaining(`left alone ${mounted}: it is mounted`)]);
+    expect(stdout).toMatch(/^replace .*data\/t\.db /m);
+  },
+);
+
+test.each([
+  ['this version', () => {}],
+  ['1.4.0', (manifest: Manifest) => void delete manifest.layout],
+])(
+  'a backup of %s is restored without its variables and --set, also one table beside a damaged store',
+  async (_, age) => {
+    const plant = await Plant.create(`${CONF}mine.text = \${PW}`, { PW: 'x' });
+    await plant.start();
+    await plant.gateway.stop();
+    plant.write('users', '');
+    await plant.run(['backup', '-c', MAIN_FILE, plant.backup, '--set', 'auth.password_file=users'], {
+      env: { PW: 'x' },
+    });
+    plant.forge(age);
+    const before = readManifest(plant.backup).files.map((file) => file.path);
+    rmSync(plant.folder, { recursive: true });
+    expect((await plant.restore()).code).toBe(0);
+    expect(Object.keys(contentsOf(plant.folder)).sort()).toEqual(before.sort());
+    expect(before).toEqual(expect.arrayContaining(['users', 'data/t.db', 'data/rows.db']));
+
+    appendFileSync(plant.copyOf('t.db'), '\0');
+    plant.write('data/rows.db', 'damaged');
+    const table = /it has .*?(rows[.\w]*)/.exec((await plant.restore('--table', 'other')).stderr)?.[1] ?? '';
+    expect(await plant.restore('--table', table, '--force')).toMatchObject({ code: 0 });
+    expect(readFileSync(plant.at('data/rows.db.old'), 'utf8')).toBe('damaged');
+  },
+);
+
+test('a file is on the disk before it gets its name', async () => {
+  const plant = await Plant.afterCrash();
+  const spy = `const fs = require('node:fs'), { fsyncSync, renameSync } = fs, synced = new Set();
+    fs.fsyncSync = (fd) => (synced.add(fs.fstatSync(fd).ino), fsyncSync(fd));
+    fs.renameSync = (from, to) => {
+      const stats = fs.lstatSync(from);
+      if (stats.isFile()) fs.writeSync(2, synced.has(stats.ino) ? 'synced ' : 'UNSYNCED ');
+      renameSync(from, to);
+    };
+    require('node:module').syncBuiltinESMExports();`;
+  const env = { NODE_OPTIONS: `--require ${tempFolder({ 'spy.cjs': spy })}/spy.cjs` };
+  const { stderr } = await plant.run(['restore', plant.backup, '--workdir', tempFolder()], { env });
+  expect(stderr).toMatch(/^(?:synced ){6,}$/);
 });
 
 test.skipIf(process.getuid?.() !== 0)('owners return by name, and a stranger gets nothing (needs root)', async () => {
