@@ -15,7 +15,7 @@ cd "$(dirname "$0")/.."
 # program:package, in the order they are checked
 peers=(mosquitto:mosquitto mosquitto_pub:mosquitto-clients nngcat:nng-utils nanocat:nanomsg-utils openssl:openssl redis-server:redis-server
   chromium:chromium promtool:prometheus gcc:gcc groff:groff fish:fish zsh:zsh faketime:faketime slapd:slapd
-  nft:nftables ip:iproute2 sqlite3:sqlite3
+  nft:nftables ip:iproute2 sqlite3:sqlite3 shellcheck:shellcheck
   tinyproxy:tinyproxy-bin microsocks:microsocks pgbouncer:pgbouncer bindfs:bindfs mkfs.ext4:e2fsprogs
   mariadbd:mariadb-server-core mariadb:mariadb-client-core rabbitmq-server:rabbitmq-server nats-server:nats-server nginx:nginx
   influxd:influxdb victoria-metrics:victoria-metrics)

@@ -3,7 +3,7 @@
 #   scripts/release/tryboot.sh FILE.deb [--only gateway|site|changes] [options of run.ts]
 # Makes boxes with Debian 12, or 13 if the package needs Debian's Node.js. Emulated ones run the gateway alone
 # (tryboot/run.ts) and the recommended site (tryboot/site.ts). For this machine's processor, containers take the site
-# through its changes (tryboot/changes.ts). The system and older packages are kept in TRYDEB_DIR for the next run.
+# through its changes (tryboot/changes.ts). The system and the old package are kept in TRYDEB_DIR for the next run.
 # Needs root, debootstrap, e2fsprogs, iproute2, and qemu-system-x86 or qemu-system-arm; for another processor also
 # qemu-user-static; for the site also systemd-container, faketime and a Python with pynng (make peers). The emulator
 # needs a core to itself.
@@ -96,15 +96,13 @@ new_desk() {
 }
 
 if wants changes; then
-  for release in 1.2.0:99712203 1.3.0:2c9e9135; do
-    old=$base/tidegate_${release%:*}_$arch.deb
-    if [ ! -e "$old" ]; then
-      git clone -q ../.. "$work/old" && git -C "$work/old" checkout -q "${release#*:}"
-      XZ_LEVEL=0 make -C "$work/old" deb ARCHS="$arch" && mv "$work/old/release/${old##*/}" "$old"
-      rm -rf "$work/old"
-    fi
-    cp "$old" "$work/tree/opt/old-${release%:*}.deb"
-  done
+  old=$base/tidegate_1.4.0_$arch.deb
+  if [ ! -e "$old" ]; then
+    git clone -q ../.. "$work/old" && git -C "$work/old" checkout -q 08758f1a
+    XZ_LEVEL=0 make -C "$work/old" deb ARCHS="$arch" && mv "$work/old/release/${old##*/}" "$old"
+    rm -rf "$work/old"
+  fi
+  cp "$old" "$work/tree/opt/old.deb"
   new_desk
   cp tryboot/site-steps.sh "$work/tree/opt/steps.sh"
   cp tryboot/change-steps.sh "$work/tree/opt"
@@ -113,7 +111,7 @@ if wants changes; then
   [ -d /run/systemd/system ] || scope=(tryboot/own-group.sh)
   "${scope[@]}" unshare --net sh -c 'ip link set lo up && ip address add 10.0.2.2 dev lo && ip address add 10.0.2.15 dev lo &&
     exec "$@"' - node --import tsx tryboot/changes.ts "$work/desk" "$work/tree"
-  rm "$work"/tree/opt/old-*.deb
+  rm "$work/tree/opt/old.deb"
 fi
 
 wants site || exit 0

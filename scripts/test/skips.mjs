@@ -20,6 +20,7 @@ const PROGRAMS = [
   ['nft', 'nft', 'nftables'],
   ['sqlite3', 'sqlite3', 'sqlite3'],
   ['ss\\b', 'ss', 'iproute2'],
+  ['shellcheck', 'shellcheck', 'shellcheck'],
   ['groff', 'groff', 'groff'],
   ['fish', 'fish', 'fish'],
   ['zsh', 'zsh', 'zsh'],

@@ -14,12 +14,17 @@ const PRIVATE_MODE = 0o600;
 /** The owner reads and writes, and the group reads. */
 const SHARED_MODE = 0o640;
 
+/** The keys that decide which files the service sees. */
+export const SANDBOX_PROPERTIES: readonly string[] = [
+  ...['ProtectHome', 'ProtectSystem', 'PrivateTmp', 'PrivateDevices', 'TemporaryFileSystem', 'RootDirectory'],
+  ...['ReadWritePaths', 'ReadOnlyPaths', 'InaccessiblePaths', 'BindPaths', 'BindReadOnlyPaths'],
+];
+
 const PROPERTIES = [
   ...['LoadState', 'ActiveState', 'SubState', 'Result', 'LimitNOFILE', 'MemoryMax', 'TasksMax', 'ExecStart'],
   ...['User', 'Group', 'SupplementaryGroups', 'WorkingDirectory', 'StateDirectory', 'LogsDirectory'],
-  ...['RuntimeDirectory', 'CacheDirectory', 'ProtectHome', 'ProtectSystem', 'PrivateTmp'],
-  ...['ReadWritePaths', 'ReadOnlyPaths', 'InaccessiblePaths', 'BindPaths'],
-  ...['Environment', 'EnvironmentFiles'],
+  ...['RuntimeDirectory', 'CacheDirectory', 'Environment', 'EnvironmentFiles'],
+  ...SANDBOX_PROPERTIES,
 ];
 
 /** The properties of tidegate.service; empty if systemd gives no answer. */

@@ -1,7 +1,17 @@
 // What root does for the service: the files that it creates, and what `doctor` and `check` say of them. The service's
 // user is `nobody`, and systemctl is a script that prints the unit.
-import { execFileSync } from 'node:child_process';
-import { chmodSync, chownSync, mkdirSync, mkdtempSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import { execFileSync, spawnSync } from 'node:child_process';
+import {
+  chmodSync,
+  chownSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { join, resolve } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { runCli } from '../../src/cli/cli.ts';
@@ -96,60 +106,68 @@ const tableAt = (file: string): string => `tables.t.path = "${file}", ${RULE}`;
 
 describe("the unit's sandbox", () => {
   const forbidden = async (): Promise<string[]> =>
-    (await failures()).flatMap(({ text }) => /^([\w.]+): .* its unit /.exec(text)?.[1] ?? []);
+    (await failures()).flatMap(({ text }) => /^([\w.]+): .* its unit /.exec(text)?.[1] ?? []).sort();
+  const mayMount = spawnSync('unshare', ['--mount', 'mount', '-t', 'tmpfs', 'none', '/tmp']).status === 0;
 
-  test.for([
-    ['full', '/etc/tidegate/rows.db', true],
-    ['yes', '/etc/tidegate/rows.db', false],
-    ['yes', '/usr/local/share/plant/rows.db', true],
-    ['full', '/etcetera/rows.db', false],
-    ['no', '/usr/rows.db', false],
-    ['strict', '/srv/rows.db', true],
-    ['strict', '/var/lib/plant/data/rows.db', false],
-    ['strict', '/var/lib/plant-2/rows.db', true],
-  ] as const)('ProtectSystem=%s forbids a table in %s: %s', async ([ProtectSystem, file, isForbidden]) => {
-    setUnit({ ProtectSystem, StateDirectory: 'other plant' });
-    setConf(tableAt(file));
-    expect(await forbidden()).toEqual(isForbidden ? ['tables.t.path'] : []);
-    expect((await run('check', '-c', conf)).err.includes('ProtectSystem')).toBe(isForbidden);
-    expect((await run('doctor', '-c', conf)).out.match(/^\w+ +(files|tables) +tables\.t/gm)).toHaveLength(1);
+  /** systemd-run makes these mounts, whatever it is told. `make tryboot` asks the real one. */
+  function setSandbox(mounts: string, unit: Record<string, string> = { ProtectSystem: 'strict' }): void {
+    const script = `#!/bin/sh\necho "$@" >${top}/asked\nexec unshare --mount sh -ec '${mounts}; exec sh -s'\n`;
+    writeFileSync(join(top, 'systemd-run'), script, { mode: 0o755 });
+    setUnit(unit);
+  }
+
+  test('is called not checked if systemd does not answer, and a unit without one needs no answer', async () => {
+    writeFileSync(join(top, 'systemd-run'), '#!/bin/sh\nexit 1\n', { mode: 0o755 });
+    expect((await run('doctor', '-c', conf)).out).not.toContain('not checked: the paths');
+    setUnit({ ProtectHome: 'yes' });
+    expect(await run('doctor', '-c', conf)).toMatchObject({
+      code: 0,
+      out: expect.stringContaining('not checked: the paths'),
+    });
   });
 
-  test('holds for all that is written, whoever owns the folder, until the unit allows it', async () => {
-    symlinkSync(state, join(top, 'link'));
-    const keys = ['listeners.unix.path', 'log.dir', 'persistence.path', 'record.path', 'tables.t.path'];
-    setConf(`${tableAt(`${top}/link/new/rows.db`)}, persistence.path = "${state}/store.db"
-      log { to = [file], dir = "${state}" }, listeners.unix.path = "${state}/mqtt.sock"
-      record { topics = [a], path = "${state}/past.db" }`);
-    for (const unit of [{ ProtectSystem: 'strict' }, { ReadOnlyPaths: state }, { InaccessiblePaths: `-${state}` }]) {
-      setUnit(unit as never);
-      expect((await forbidden()).sort()).toEqual(keys);
-      expect((await run('doctor', '-c', conf)).out).not.toMatch(/can be (created|written)/);
-    }
-    setUnit({ ProtectSystem: 'strict', ReadWritePaths: `-${top}/link/new` });
-    expect(await forbidden()).toHaveLength(keys.length);
-    for (const unit of [
-      { PrivateTmp: 'yes' },
-      { ReadWritePaths: `/missing -${state}` },
-      { BindPaths: `/srv:${state}:rbind` },
-    ]) {
-      setUnit({ ProtectSystem: 'strict', ...unit } as never);
+  describe.skipIf(!mayMount)('in a namespace (needs mounts)', () => {
+    const written = ['listeners.unix.path', 'log.dir', 'persistence.path', 'record.path', 'tables.t.path'];
+    beforeEach(() => {
+      symlinkSync(state, join(top, "it's $HOME"));
+      setConf(`${tableAt(`${top}/it's $HOME/new/rows.db`)}, persistence.path = "${state}/store.db"
+        log { to = [file], dir = "${state}" }, listeners.unix.path = "${state}/mqtt.sock"
+        record { topics = [a], path = "${state}/past.db" }
+        auth.password_file = "${privateFile(join(state, 'passwd'), NOBODY, 0o640)}"`);
+    });
+
+    test("systemd gets the unit's keys, but for the folders that it would give away", async () => {
+      setSandbox('true', { ProtectHome: 'tmpfs', PrivateTmp: 'no', BindReadOnlyPaths: '/a:/a', StateDirectory: 'x' });
       expect(await failures()).toEqual([]);
-    }
-  });
+      const asked = readFileSync(join(top, 'asked'), 'utf8').match(/(?<=--property=)\S+/g);
+      expect(asked).toEqual(['ProtectHome=tmpfs', 'BindReadOnlyPaths=/a:/a']);
+    });
 
-  test('hides the home folders, and does not bind another configuration', async () => {
-    setConf(`${tableAt('/home/ann/rows.db')}, auth.password_file = "/home/ann/passwd"`);
-    setConf(tableAt('/home/ann/rows.db'), join(top, 'other.conf'));
-    for (const ProtectHome of ['yes', 'tmpfs', 'read-only']) {
-      setUnit({ ProtectHome });
-      const hidden = ProtectHome === 'read-only' ? [] : ['auth.password_file'];
-      expect((await forbidden()).sort()).toEqual([...hidden, 'tables.t.path']);
-      const words =
-        ProtectHome === 'read-only' ? /cannot write .* makes \/home read-only/ : /cannot read .* hides \/home/;
-      expect((await run('check', '-c', conf)).err).toMatch(words);
+    test('a read-only folder fails for all that is written there, in doctor and in check', async () => {
+      setSandbox(`mount --bind -o ro ${state} ${state}`);
+      expect(await forbidden()).toEqual(written);
+      const { out } = await run('doctor', '-c', conf);
+      expect(out).not.toMatch(/can be (created|written)/);
+      expect(out.match(/^\w+ +(files|tables) +tables\.t/gm)).toHaveLength(1);
+      expect((await run('check', '-c', conf)).err).toContain('its unit makes that place read-only');
+      setConf(tableAt(`${state}/rows.db`), join(top, 'other.conf'));
       expect((await run('check', '-c', join(top, 'other.conf'))).err).not.toContain('its unit');
-    }
+    });
+
+    test('a private folder fails although it is writable, unless the unit binds another one there', async () => {
+      setSandbox(`mount -t tmpfs none ${state}`);
+      expect(await forbidden()).toEqual(['auth.password_file', ...written]);
+      setUnit({ BindPaths: `/srv:${state}:rbind` });
+      expect(await forbidden()).toEqual([]);
+    });
+
+    test('a folder that systemd makes for the service is writable', async () => {
+      setConf(tableAt('/var/lib/plant/data/rows.db'));
+      setSandbox('mount --bind -o ro /var/lib /var/lib', { ProtectSystem: 'strict', StateDirectory: 'other plant' });
+      expect(await forbidden()).toEqual([]);
+      setConf(tableAt('/var/lib/plant-2/rows.db'));
+      expect(await forbidden()).toEqual(['tables.t.path']);
+    });
   });
 });
 

@@ -1,6 +1,6 @@
 // The steps of the site's scripts that need neither root nor systemd. `make tryboot` runs all of them.
-import { execFileSync, spawnSync } from 'node:child_process';
-import { chmodSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { spawnSync } from 'node:child_process';
+import { chmodSync, existsSync, readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { loadConfig } from '../../src/config/load.ts';
@@ -14,8 +14,6 @@ const SAMPLE = sampleText('site/tidegate.toml');
 const FILES = Object.fromEntries(
   ['site.pem', 'site.key', 'devices', 'acl', 'ca.pem', 'plant-7.pem', 'plant-7.key'].map((name) => [name, '']),
 );
-const RELEASE_1_2_0 = '99712203';
-const hasRelease = spawnSync('git', ['cat-file', '-e', RELEASE_1_2_0], { cwd: ROOT }).status === 0;
 
 /** Runs a program for which these commands exist, beside `tidegate`. */
 function run(cwd: string, words: readonly string[], commands: Readonly<Record<string, string>> = {}) {
@@ -26,18 +24,30 @@ function run(cwd: string, words: readonly string[], commands: Readonly<Record<st
 }
 
 /** Runs install.sh below a root folder of its own, without users and services. */
-function install(files: Readonly<Record<string, string | Uint8Array>>) {
+function install(files: Readonly<Record<string, string | Uint8Array>>, words: readonly string[] = []) {
   const root = tempFolder();
   const script = sampleText('site/install.sh')
     .replace(/(?<=[ =])\/(etc|opt|var\/lib\/tidegate-(?:readings|worker))/g, `${root}/$1`)
     .replace(/ -[og] tidegate[\w-]*/g, '');
   const cwd = tempFolder({ ...FILES, 'tidegate.toml': SAMPLE, 'install.sh': script, 'backup.sh': '', ...files });
-  const system = { id: 'echo 0', getent: '', groupadd: '', systemctl: '', sync: '', sleep: '' };
+  const system = {
+    id: 'echo 0',
+    getent: '',
+    groupadd: '',
+    systemctl: `echo "$1" >>${root}/systemctl`,
+    sync: '',
+    sleep: '',
+  };
   // No gateway runs, so `ctl` has nobody to ask.
   const tidegate = `[ "$1" = ctl ] || exec "${process.execPath}" "${ROOT}/dist/main.js" "$@"`;
-  const { status, stderr } = run(cwd, ['sh', 'install.sh'], { ...system, tidegate });
-  return { status, stderr, etc: `${root}/etc/tidegate` };
+  const { status, stderr } = run(cwd, ['sh', 'install.sh', ...words], { ...system, tidegate });
+  return { status, stderr, etc: `${root}/etc/tidegate`, hasStopped: existsSync(`${root}/systemctl`) };
 }
+
+test.skipIf(spawnSync('shellcheck', ['--version']).status !== 0)('the scripts are clean (needs shellcheck)', () => {
+  const scripts = readdirSync(SITE).filter((name) => name.endsWith('.sh'));
+  expect(spawnSync('shellcheck', scripts, { cwd: SITE, encoding: 'utf8' })).toMatchObject({ status: 0, stdout: '' });
+});
 
 describe.skipIf(PYTHON === undefined || process.platform !== 'linux')('with dist/main.js (needs Python)', () => {
   test('install.sh copies the configuration as it is, with its files, and overrides what a service needs', () => {
@@ -84,6 +94,19 @@ describe.skipIf(PYTHON === undefined || process.platform !== 'linux')('with dist
   });
 
   test.each([
+    [['/media/stick/typo'], {}, /typo is not there/],
+    [[''], {}, /is not there/],
+    [['my', 'backup'], {}, /^usage/],
+    [['old'], { 'old/notes.txt': '' }, /^old is not a backup/],
+    [['cut'], { 'cut/backup.json': '{"format":' }, /backup\.json/],
+    [['cut'], { 'cut/system.tar': 'no archive', 'cut/gateway/backup.json': '' }, /^tar: /],
+  ])('install.sh %j neither installs nor stops anything', (words, files, message) => {
+    const { status, stderr, etc, hasStopped } = install(files, words);
+    expect(stderr).toMatch(message);
+    expect([status !== 0, hasStopped, existsSync(`${etc}/tidegate.toml`)]).toEqual([true, false, false]);
+  });
+
+  test.each([
     ['an empty result', 'return b""', 'none.db', 0],
     ['a mistake on a reading that is made up', 'return jsn', 'none.db', 0],
     ['a mistake on the newest reading', 'return jsn', 'rows.db', 1],
@@ -97,58 +120,5 @@ describe.skipIf(PYTHON === undefined || process.platform !== 'linux')('with dist
     rows.close();
     const done = run(cwd, [PYTHON ?? '', `${SITE}/try_worker.py`, database]);
     expect([done.status, done.stderr.includes('NameError')]).toEqual([status, line === 'return jsn']);
-  });
-
-  describe.skipIf(!hasRelease)('the move from 1.2.0 (needs a git checkout)', () => {
-    type Edit = readonly [from: string, to: string];
-
-    /** Asks move.py for the drop-in of a site that install.sh of 1.2.0 has set up. */
-    function move([from, to]: Edit, isForced = false) {
-      const old = (name: string): string =>
-        execFileSync('git', ['show', `${RELEASE_1_2_0}:etc/examples/site/${name}`], { cwd: ROOT, encoding: 'utf8' });
-      const socket = '"ipc:///run/tidegate/site.ipc"\nipc_mode = "0660"\nipc_group = "tidegate-worker"';
-      const toml = old('tidegate.toml').replace('"ipc:///tmp/tidegate-site.ipc"', socket);
-      const etc = tempFolder({
-        'tidegate.toml': toml.replace(from, to),
-        'worker.py': old('worker.py').replace(from, to),
-      });
-      const code = `import move; move.ETC = move.Path("${etc}"); move.OLD_WORKER = move.ETC / "worker.py"
-print(move.drop_in(${isForced ? 'True' : 'False'}))`;
-      const { status, stdout, stderr } = run(`${SITE}/from-1.2.0`, [PYTHON ?? '', '-B', '-c', code]);
-      mkdirSync(`${etc}/tidegate.d`);
-      writeFileSync(`${etc}/tidegate.d/40-site.conf`, stdout);
-      return { status, stderr, tree: loadConfig({ file: `${etc}/tidegate.toml` }).tree };
-    }
-
-    test('gives the settings of a new site, but for its report', () => {
-      const { tree } = loadConfig({ file: `${install({}).etc}/tidegate.toml`, set: ['persistence.path=data/site.db'] });
-      const password = expect.stringMatching(/^[\w-]{24}$/);
-      expect(move(['', '']).tree).toEqual({
-        ...tree,
-        site: null,
-        http_server: { ...Object(tree.http_server), password },
-      });
-    });
-
-    test.each<[Edit, number]>([
-      [['KEEP_ROWS = 10_000_000', 'KEEP_ROWS = 5 * 10**7'], 50_000_000],
-      [['KEEP_ROWS = 10_000_000', 'KEEP_ROWS = int(sys.argv[2])'], 0],
-      [['value > LIMIT', 'value >= LIMIT'], 10_000_000],
-      [['def number', '# Mine.\nOWN = 5\ndef number'], 10_000_000],
-    ])('takes the edit %j', (edit, rows) => {
-      expect(move(edit)).toMatchObject({ status: 0, tree: { tables: { readings: { keep_rows: rows } } } });
-    });
-
-    test.each<[Edit, string]>([
-      [['    try:\n        value =', '    payload = payload[5:]\n$&'], 'def number'],
-      [['def number', '@cache\ndef number'], 'def number'],
-      [['    with database:', '    rows = rows[::2]\n$&'], 'def store'],
-      [['stop_signals = []', 'number = int\n$&'], 'number = int'],
-      [['import math\n', ''], 'missing'],
-      [['local_topic = "sensor/#"\n', 'local_topic = "meter/#"\n'], 'bridges.nng.req.database'],
-    ])('refuses the edit %j unless it is forced', (edit, named) => {
-      expect(move(edit)).toMatchObject({ status: 1, stderr: expect.stringContaining(named) });
-      expect(move(edit, true).status).toBe(0);
-    });
   });
 });

@@ -4,7 +4,6 @@ worker_said() { journalctl -b -u $worker -o cat | grep -c "$1" || true; }
 worker_has_said() { [ "$(worker_said "$1")" -gt 0 ]; }
 holds() { grep -qF -e "$3" <<<"$2" && say "ok: $1" || failed "$1: expected '$3' in '$2'"; }
 source=/srv/site/worker/worker.py
-move=(python3 /srv/site/from-1.2.0/move.py)
 backup=/media/usb/plant-7
 
 install_worker() {
@@ -50,6 +49,40 @@ check_files_of_root() {
   holds "so does doctor" "$(cat /tmp/said)" "the service cannot read $etc/users"
   rm $etc/{users,first.conf,first.toml,tidegate.d/users.conf}
   systemctl restart tidegate
+}
+
+# judged VERDICT KEY SETTING...: with these settings of the unit, doctor's verdict on the file of that key.
+judged() {
+  printf '%s\n' '[Service]' "${@:3}" | install -D /dev/stdin /run/systemd/system/tidegate.service.d/trial.conf
+  systemctl daemon-reload
+  echo "$2" >$etc/tidegate.d/trial.conf
+  local verdict=allowed
+  tidegate doctor >/tmp/said || true
+  ! grep -q 'not checked: the paths' /tmp/said || failed "doctor could not ask systemd"
+  ! grep -q 'its unit' /tmp/said || verdict=forbidden
+  expect "$2 is $1 with ${*:3}" $verdict "$1"
+}
+
+check_sandbox() {
+  install -d -o tidegate /home/ann /srv/rows /tmp/rows
+  touch /home/ann/passwd
+  judged forbidden 'persistence.path = "/home/ann/store.db"' ReadWritePaths=/home/ann
+  judged allowed 'persistence.path = "/home/ann/store.db"' ProtectHome=read-only ReadWritePaths=/home/ann
+  judged forbidden 'auth.password_file = "/home/ann/passwd"' ProtectHome=tmpfs
+  judged allowed 'auth.password_file = "/home/ann/passwd"' ProtectHome=tmpfs BindReadOnlyPaths=/home/ann
+  judged allowed 'listeners.unix.path = "/tmp/mqtt.sock"' PrivateTmp=no
+  judged forbidden 'listeners.unix.path = "/tmp/mqtt.sock"' PrivateTmp=yes
+  judged forbidden 'persistence.path = "/srv/rows/store.db"' ProtectSystem=strict
+  judged allowed 'persistence.path = "/srv/rows/store.db"' ProtectSystem=strict ReadWritePaths=-/srv/rows
+  judged allowed 'persistence.path = "store.db"' ProtectSystem=strict
+  judged forbidden 'persistence.path = "/etc/tidegate/store.db"' ProtectSystem=full
+  rm -r /home/ann /srv/rows /tmp/rows $etc/tidegate.d/trial.conf /run/systemd/system/tidegate.service.d
+  systemctl daemon-reload
+}
+
+refuse_typo() {
+  refuses "a backup that is not there is refused" 'is not there' \
+    sh /usr/share/doc/tidegate/examples/site/install.sh /media/stick/typo
 }
 
 check_service() {
@@ -222,71 +255,33 @@ check_removal() {
   expect "nor a process" "$(grep -las 'worker[.]py' /proc/[0-9]*/cmdline)" ""
 }
 
-# install_old_site VERSION: with the desk's certificates and commands. That of 1.2.0 keeps more rows than the sample.
+# The site of the last release, with the desk's certificates and commands.
 install_old_site() {
-  dpkg -i "/opt/old-$1.deb" >/dev/null || failed "the install of $1"
+  dpkg -i /opt/old.deb >/dev/null || failed "the install of the last release"
   fetch_folder
-  cp "/opt/old-$1.deb" "/srv/site/tidegate_$1_arm64.deb"
   cp -r /usr/share/doc/tidegate/examples/site /srv/old
   cp /srv/site/{*.pem,*.key,devices} /srv/old
   sed -i s/localhost/10.0.2.2/ /srv/old/tidegate.toml
   tail -3 /srv/site/tidegate.toml >>/srv/old/tidegate.toml
-  sed -i 's/^KEEP_ROWS = .*/KEEP_ROWS = 5 * 10**7/; s/value > LIMIT/value >= LIMIT/' /srv/old/worker.py
   make_venv pynng
-  sh /srv/old/install.sh || failed "install.sh of $1"
-  useradd --system --groups $worker viewer
+  sh /srv/old/install.sh || failed "install.sh of the last release"
+  sh /srv/old/install-worker.sh || failed "install-worker.sh of the last release"
 }
 
-rebuild_old_site() {
-  make_venv -r $backup/saved/requirements.txt
-  sh $backup/install.sh || failed "the install.sh in a backup of 1.3.0"
+# The last release let this file pass, and with it every client.
+refuse_upgrade() {
+  local pid said
+  echo 'auth.acl_files = "acl"' >$etc/tidegate.d/slip.conf
+  pid=$(shown MainPID)
+  ! said=$(dpkg -i /opt/t.deb 2>&1) || failed "an upgrade with a file that the new release refuses has passed"
+  holds "an upgrade names the line to mend" "$said" slip.conf
+  expect "and leaves the gateway running" "$(shown MainPID)" "$pid"
+  rm $etc/tidegate.d/slip.conf
 }
 
-install_old_worker() {
-  cp /srv/old/worker.py $source
-  install_worker
-  expect "a worker.py of 1.3.0 never pauses" "$(shown ExecStartPre $worker)" ""
-}
-
-# It stores its first window of jobs without replying, and gets no more. The file is whole again for going back.
-block_old_worker() {
-  sed -i.whole 's/context.send(result)/time.sleep(1e6)/' /opt/site/worker.py
-  systemctl restart $worker
-  await worker_runs
-  mv /opt/site/worker.py{.whole,}
-  mkdir -p /run/systemd/system/$worker.service.d
-  printf '[Service]\nTimeoutStopSec=2s\n' >/run/systemd/system/$worker.service.d/stop.conf
-  systemctl daemon-reload
-}
-worker_runs() { tidegate ctl --json queue list --search nng:req: | grep -q '"state":"online"'; }
-
-try_bad_upgrades() {
-  refuses "a new worker does not replace one that stores" move.py
-  for edit in 's/value = float(payload.rstrip(b"\\0"))/&; value *= 10/' 's/^    with database:/&\n        rows = rows[::2]/'; do
-    sed -i.whole "$edit" /opt/site/worker.py
-    refuses "an edit to number() or store() is refused" "worker.py:" "${move[@]}"
-    mv /opt/site/worker.py{.whole,}
-  done
-  sed -i 's/^window = 100/window = 99/' $etc/tidegate.toml
-  refuses "a changed bridge is refused" bridges.nng.req.database "${move[@]}"
-  sed -i 's/^window = 99/window = 100/' $etc/tidegate.toml
-}
-
-move_over() {
-  "${move[@]}" || failed move.py
-  expect "the old queue is gone" "$(queue nng:req:database messages)" ""
-  install_worker
-}
-
-move_with_small_queue() {
-  sed -i s/100MB/20KB/ /srv/site/from-1.2.0/40-site.conf
-  move_over
-  await is_empty nng:req:
-}
-
-check_upgrade() {
-  expect "KEEP_ROWS is carried over" "$(grep -o 'keep_rows.*' $etc/tidegate.d/40-site.conf)" "keep_rows = 50000000"
-  expect "every row has its time" "$(sqlite3 $database 'SELECT DISTINCT typeof(time) FROM readings')" integer
-  expect "a dashboard still reads it" "$(runuser -u viewer -- sqlite3 /var/lib/$worker/readings.db 'SELECT count(*) > 0 FROM readings')" 1
-  expect "the gateway is healthy" "$(tidegate ctl wait)" healthy
+finish_upgrade() {
+  local pid
+  pid=$(shown MainPID)
+  dpkg --configure tidegate >/dev/null || failed "the rest of the upgrade"
+  [ "$(shown MainPID)" != "$pid" ] || failed "the upgrade has not restarted the gateway"
 }

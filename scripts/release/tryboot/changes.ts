@@ -1,5 +1,5 @@
 // The site in containers, through its changes: mistakes in the analytics, a rebuild on a second box, its removal, and
-// the ways from 1.2.0 and 1.3.0. Started by tryboot.sh in a network of its own: changes.ts COPY_OF_THE_SAMPLE SYSTEM
+// the way from the last release. Started by tryboot.sh in a network of its own: changes.ts COPY_OF_THE_SAMPLE SYSTEM
 import { execFileSync } from 'node:child_process';
 import type { MqttClient } from 'mqtt';
 import { type Box, bootContainer } from './machine.ts';
@@ -132,6 +132,8 @@ async function firstAndSecondBox(device: MqttClient, centre: MqttClient): Promis
   const first = { box: await newBox('first'), device, centre };
   await first.box.run('install_package');
   await first.box.run('check_files_of_root');
+  await first.box.run('check_sandbox');
+  await first.box.run('refuse_typo');
   await onBox(first.box, 'install.sh');
   await first.box.run('back_up_alone');
   putOnDesk('install-worker.sh');
@@ -175,59 +177,24 @@ async function firstAndSecondBox(device: MqttClient, centre: MqttClient): Promis
 async function boxesOfLastSite(device: MqttClient, centre: MqttClient): Promise<void> {
   const last = { box: await newBox('last'), device, centre };
   acknowledged.clear();
-  await last.box.run('install_old_site 1.3.0');
-  await worksAt('on 1.3.0', last);
+  await last.box.run('install_old_site');
+  await worksAt('on the last release', last);
   await backUp(last);
   const inOldBackup = new Set(acknowledged);
-  execFileSync('mkdir', ['-p', `${system}-disk/media`]);
-  execFileSync('mv', [`${system}-last/media/usb`, `${system}-disk/media`]);
-  await last.box.run('install_package');
-  await worksAt('with the new package on the site of 1.3.0', last);
+  await amidReadings(last, () => last.box.run('refuse_upgrade'));
+  await amidReadings(last, () => last.box.run('finish_upgrade'));
+  await worksAt("with the new package on the last release's site", last);
+  await tryAccess(last);
   await amidReadings(last, () => last.box.run('install_worker'));
-  await amidReadings(last, () => last.box.run('install_old_worker'));
-  await worksAt('with new workers on the site of 1.3.0', last);
+  await worksAt('with a new worker on that site', last);
   await checkRows(last.box);
-  await backUp(last);
   await last.box.cutPower();
 
-  for (const [from, ...steps] of [
-    ['last', 'rebuild_gateway', 'rebuild_worker'],
-    ['disk', 'rebuild_old_site'],
-  ]) {
-    if (from === 'disk') for (const one of acknowledged) if (!inOldBackup.has(one)) acknowledged.delete(one);
-    const box = await boxWithBackup(from, `after-${from}`);
-    for (const step of steps) await box.run(step);
-    await worksAt(`after ${steps[0]} of the site of 1.3.0`, { box, device, centre });
-    await checkRows(box);
-    await box.cutPower();
-  }
-}
-
-async function boxOfOldSite(device: MqttClient, centre: MqttClient): Promise<void> {
-  const plant = { box: await newBox('old'), device, centre };
-  const { box } = plant;
-  acknowledged.clear();
-  await box.run('install_old_site 1.2.0');
-  await worksAt('on 1.2.0', plant);
-  await box.run('install_package');
-  await worksAt('with the new package alone', plant);
-  await box.run('try_bad_upgrades');
-  await box.run('block_old_worker');
-  await sendAcknowledged(box, device, nextReadings(1500));
-  await amidReadings(plant, () => box.run('move_over'));
-  await worksAt('after moving over', plant);
-  await checkRows(box);
-  await box.run('check_upgrade');
-  await tryAccess(plant);
-
-  await onBox(box, '/etc/tidegate/1.2.0', 'upgrade.md');
-  await worksAt('after going back', plant);
-  await checkRows(box);
-  await box.run('install_package');
-  await box.run('block_old_worker');
-  await sendWithoutResults(plant, 3000);
-  await box.run('move_with_small_queue');
-  await worksAt('after moving over with more jobs than the new queue holds', plant);
+  for (const one of acknowledged) if (!inOldBackup.has(one)) acknowledged.delete(one);
+  const box = await boxWithBackup('last', 'rebuilt');
+  await box.run('rebuild_gateway');
+  await box.run('rebuild_worker');
+  await worksAt("after a rebuild from the last release's backup", { box, device, centre });
   await checkRows(box);
   await box.cutPower();
 }
@@ -239,5 +206,4 @@ await judge('the site with its changes', async () => {
   const device = deviceOf('pump-7', 'first password');
   await firstAndSecondBox(device, centre);
   await boxesOfLastSite(device, centre);
-  await boxOfOldSite(device, centre);
 });

@@ -50,11 +50,9 @@ check_warnings() {
 
 check_renewal() { expect "the renewal needed no restart" "$(shown MainPID)" "$pid"; }
 
-# The site of 1.2.0 has its database in the worker's folder.
 print_rows() {
-  local file=/var/lib/$worker/readings.db
-  if [ -e $database ]; then file=$database && await is_empty table:readings; fi
-  sqlite3 $file "SELECT 'rows ' || group_concat(CAST(value AS INTEGER), ' ') FROM readings GROUP BY rowid / 100"
+  await is_empty table:readings
+  sqlite3 $database "SELECT 'rows ' || group_concat(CAST(value AS INTEGER), ' ') FROM readings GROUP BY rowid / 100"
 }
 
 say "$(uname -rm), $(date -I)"

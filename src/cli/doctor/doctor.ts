@@ -40,7 +40,8 @@ export async function doctor(
   const { config: file, set, nanomqDefaults } = options;
   const { env, ask = askSystem } = place;
   const loaded = loadConfig({ file, set, nanomqDefaults, env, cwd: place.cwd });
-  const { cwd, denied } = await serviceView(ask, loaded, place.cwd);
+  const view = await serviceView(ask, loaded, place.cwd);
+  const { cwd, denied } = view;
   const { config } = loaded;
   const gateways = await localGateways(env);
   const pids = gateways.map(({ pid }) => pid);
@@ -51,7 +52,7 @@ export async function doctor(
   const warnings = [...loaded.warnings, ...translated.warnings, ...(await installationWarnings(config))];
   for (const warning of warnings)
     (warning.access ? access : configuration).warn(formatProblem(warning), 'see the file and line in the message');
-  const files = checkFiles(loaded, cwd, denied);
+  const files = checkFiles(loaded, view);
   // A start would stop at the first file that is missing.
   const failure = files.some(({ state }) => state === 'fail') ? null : await place.startProblem?.(loaded, cwd);
   if (failure)

@@ -19,7 +19,7 @@ import { isRead, namedFiles } from '../../config/named-files.ts';
 import { type Finding, Findings, sizeWords } from './finding.ts';
 import { flashUnder } from './flash.ts';
 import { existingFolder } from './sandbox.ts';
-import type { DeniedFile } from './service-files.ts';
+import type { DeniedFile, ServiceView } from './service-files.ts';
 
 /** Write count, write size and time limit of the speed test. */
 const WRITES = 30;
@@ -44,9 +44,10 @@ export function isDenied(denied: readonly DeniedFile[], key: string): boolean {
   return denied.some((one) => one.key === key);
 }
 
-/** @param denied what the service's user cannot use, even if this user can */
-export function checkFiles({ config, tree }: Loaded, cwd: string, denied: readonly DeniedFile[] = []): Finding[] {
+/** The service may be denied what this user can use. */
+export function checkFiles({ config, tree }: Loaded, { cwd, denied, isSandboxKnown }: ServiceView): Finding[] {
   const found = new Findings('files');
+  if (!isSandboxKnown) found.skip("not checked: the paths that the service's unit allows; only root can ask systemd");
   for (const { key, problem, advice } of denied) found.fail(`${key}: ${problem}`, advice);
   const { persistence, log } = config;
   const writable = (key: string, folder: string): void => {

@@ -1,62 +1,68 @@
-// What the service's unit lets it do with a path, whoever owns the file. Source: systemd.exec(5), "Sandboxing".
-import { existsSync, realpathSync } from 'node:fs';
+// What the service's unit lets it do with a path, whoever owns the file. systemd is asked to run a shell in the same
+// sandbox, and that shell looks. Sources: systemd-run(1); systemd.exec(5), "Sandboxing".
+import { execFile } from 'node:child_process';
+import { existsSync, realpathSync, statSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
-import { liesIn, type ServiceUnit, wordsOf } from '../service.ts';
+import { promisify } from 'node:util';
+import { shellWord } from '../../base/text/shell.ts';
+import { liesIn, SANDBOX_PROPERTIES, type ServiceUnit, wordsOf } from '../service.ts';
 
-export interface Mount {
-  readonly folder: string;
-  readonly access: 'writable' | 'read-only' | 'hidden';
-  /** The key of the unit that decides this. */
-  readonly setting: string;
-}
+/** `hidden`: the service finds nothing there, or something other than everybody else, as in a private /tmp. */
+export type PathAccess = 'writable' | 'read-only' | 'hidden';
 
-const HOMES = ['/home', '/root', '/run/user'];
-const SYSTEM = ['/usr', '/boot', '/efi'];
-/** By the value of ProtectSystem. */
-const PROTECTED: Readonly<Record<string, readonly string[]>> = {
-  yes: SYSTEM,
-  full: [...SYSTEM, '/etc'],
-  strict: ['/'],
-};
 const MANAGED = {
   StateDirectory: '/var/lib',
   LogsDirectory: '/var/log',
   RuntimeDirectory: '/run',
   CacheDirectory: '/var/cache',
 } as const;
+const RUN_MS = 15_000;
+
+/** Prints the access to the nearest thing that exists, and its device and inode. Node.js itself may be hidden. */
+const LOOK = `look() {
+  at=$1
+  until [ -e "$at" ]; do at=$(dirname "$at"); done
+  if [ -w "$at" ]; then access=writable; else access=read-only; fi
+  stat -L -c "$access %d:%i" "$at"
+}`;
 
 /** At the start, systemd creates these and gives them to the service's user. */
 export function managedFolders(unit: ServiceUnit): string[] {
   return Object.entries(MANAGED).flatMap(([key, base]) => wordsOf(unit, key).map((name) => join(base, name)));
 }
 
-/** The innermost mount that holds `path`; null if the unit says nothing about it. */
-export function mountOf(unit: ServiceUnit, path: string): Mount | null {
-  const real = realPath(path);
-  const around = mountsOf(unit).filter(({ folder }) => folder === '/' || liesIn(real, [folder]));
-  return around.sort((a, b) => b.folder.length - a.folder.length)[0] ?? null;
+/** The access to each of these absolute paths; null if systemd does not answer, as for every user but root. */
+export async function accessInSandbox(unit: ServiceUnit, paths: readonly string[]): Promise<PathAccess[] | null> {
+  // The shell cannot be given the managed folders: systemd would hand them over to its user.
+  const managed = managedFolders(unit).map(realPath);
+  const asked = paths.filter((path) => !liesIn(realPath(path), managed));
+  const settings = SANDBOX_PROPERTIES.map((key) => [key, wordsOf(unit, key).join(' ')]);
+  const properties = settings.filter(([, value]) => value !== '' && value !== 'no').map((pair) => pair.join('='));
+  if (asked.length === 0 || properties.length === 0) return paths.map(() => 'writable');
+  const lines = await runInSandbox(properties, [LOOK, ...asked.map((path) => `look ${shellWord(path)}`)].join('\n'));
+  if (lines.length !== asked.length) return null;
+  const bound = boundFolders(unit);
+  return paths.map((path) => {
+    if (!asked.includes(path)) return 'writable';
+    const [access, identity] = lines[asked.indexOf(path)].split(' ');
+    const { dev, ino } = statSync(existingFolder(path), { bigint: true });
+    return identity === `${dev}:${ino}` || liesIn(realPath(path), bound) ? (access as PathAccess) : 'hidden';
+  });
 }
 
-/** Of two mounts of the same folder, the earlier one counts. */
-function mountsOf(unit: ServiceUnit): Mount[] {
-  const mounts = (setting: string, access: Mount['access'], folders: readonly string[]): Mount[] =>
-    folders.map((folder) => ({ folder: realPath(folder), access, setting }));
-  // A leading "-" lets systemd skip a path that is missing.
-  const listed = (key: string, access: Mount['access']): Mount[] => {
-    const paths = wordsOf(unit, key).map((word) => word.replace(/^[-+]+/, ''));
-    return mounts(key, access, paths.filter(existsSync));
-  };
-  const home = unit.get('ProtectHome') ?? 'no';
-  const bound = wordsOf(unit, 'BindPaths').flatMap((word) => word.split(':')[1] ?? []);
-  const temporary = (unit.get('PrivateTmp') ?? 'no') === 'no' ? [] : ['/tmp', '/var/tmp'];
-  return [
-    ...listed('InaccessiblePaths', 'hidden'),
-    ...mounts('ProtectHome', home === 'read-only' ? home : 'hidden', home === 'no' ? [] : HOMES),
-    ...listed('ReadOnlyPaths', 'read-only'),
-    ...listed('ReadWritePaths', 'writable'),
-    ...mounts('', 'writable', [...managedFolders(unit), ...bound, ...temporary, '/dev']),
-    ...mounts('ProtectSystem', 'read-only', PROTECTED[unit.get('ProtectSystem') ?? ''] ?? []),
-  ];
+/** Where the unit shows the service another folder on purpose. An entry is `source:destination:option`. */
+function boundFolders(unit: ServiceUnit): string[] {
+  const entries = [...wordsOf(unit, 'BindPaths'), ...wordsOf(unit, 'BindReadOnlyPaths')];
+  return entries.flatMap((entry) => entry.split(':')[1] ?? []);
+}
+
+/** The script goes through standard input, since systemd expands `$` in arguments. */
+async function runInSandbox(properties: readonly string[], script: string): Promise<string[]> {
+  const options = ['--quiet', '--pipe', '--wait', '--collect', '--no-ask-password'];
+  const words = [...options, ...properties.map((property) => `--property=${property}`), '/bin/sh', '-s'];
+  const running = promisify(execFile)('systemd-run', words, { timeout: RUN_MS });
+  running.child.stdin?.on('error', () => {}).end(`${script}\n`);
+  return running.then(({ stdout }) => stdout.trimEnd().split('\n').filter(Boolean)).catch(() => []);
 }
 
 /** The nearest folder that exists. */

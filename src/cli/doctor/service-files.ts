@@ -21,7 +21,7 @@ import {
   serviceUser,
   workingFolder,
 } from '../service.ts';
-import { existingFolder, managedFolders, mountOf } from './sandbox.ts';
+import { accessInSandbox, existingFolder, managedFolders, type PathAccess } from './sandbox.ts';
 
 const { R_OK, W_OK, X_OK } = constants;
 
@@ -60,6 +60,8 @@ export interface ServiceView {
   /** The folder in which the relative paths of this configuration begin. */
   readonly cwd: string;
   readonly denied: readonly DeniedFile[];
+  /** False if the unit has a sandbox, and systemd has not said what that allows. */
+  readonly isSandboxKnown: boolean;
 }
 
 /** Of a configuration that is not the service's, only the files in the service's folders are judged. */
@@ -70,11 +72,15 @@ export async function serviceView(ask: Ask, loaded: Loaded, ownCwd: string): Pro
   const folder = isOwn ? workingFolder({ unit }) : null;
   const cwd = user !== null && folder !== null && existsSync(folder) ? folder : ownCwd;
   const files = usedFiles(loaded, user === null ? (folder ?? cwd) : cwd);
-  const denied = isOwn ? files.flatMap((file) => forbiddenByUnit(unit, file) ?? []) : [];
-  if (user === null) return { cwd, denied };
+  // What is written needs its folder, for a journal, a rotation or a new socket.
+  const places = files.map(({ path, use }) => (use === 'read' ? path : dirname(path)));
+  const access = isOwn ? await accessInSandbox(unit, places) : [];
+  const denied = (access ?? []).flatMap((one, i) => forbiddenByUnit(unit, files[i], one) ?? []);
+  const isSandboxKnown = access !== null;
+  if (user === null) return { cwd, denied, isSandboxKnown };
   const judged = files.filter(({ path }) => isOwn || isServiceFile(user, path));
   const open = judged.filter((file) => !denied.some(({ key }) => key === file.key));
-  return { cwd, denied: [...denied, ...(await deniedToUser(user, open))] };
+  return { cwd, denied: [...denied, ...(await deniedToUser(user, open))], isSandboxKnown };
 }
 
 const USES: Readonly<Record<FileUse, UsedFile['use']>> = {
@@ -103,12 +109,12 @@ function usedFiles({ config: { persistence }, tree, files }: Loaded, cwd: string
   return used;
 }
 
-function forbiddenByUnit(unit: ServiceUnit, { key, path, use }: UsedFile): DeniedFile | null {
-  const mount = mountOf(unit, path);
-  if (mount === null || mount.access === 'writable' || (mount.access === 'read-only' && use === 'read')) return null;
-  const effect = mount.access === 'hidden' ? `hides ${mount.folder}` : `makes ${mount.folder} read-only`;
-  const problem = `the service cannot ${use === 'read' ? use : 'write'} ${path}: its unit ${effect} (${mount.setting})`;
-  return { key, problem, advice: use === 'read' ? `move it out of ${mount.folder}` : otherPlace(unit, use) };
+function forbiddenByUnit(unit: ServiceUnit, { key, path, use }: UsedFile, access: PathAccess): DeniedFile | null {
+  if (access === 'writable' || (access === 'read-only' && use === 'read')) return null;
+  const effect = access === 'hidden' ? 'hides that place, or gives it a private one' : 'makes that place read-only';
+  const problem = `the service cannot ${use === 'read' ? use : 'write'} ${path}: its unit ${effect}`;
+  const move = use === 'read' ? 'move it to the folder of the configuration' : otherPlace(unit, use);
+  return { key, problem, advice: `${move}, or see \`systemctl cat tidegate\`` };
 }
 
 function otherPlace(unit: ServiceUnit, use: UsedFile['use']): string {

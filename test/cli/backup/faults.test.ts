@@ -102,7 +102,7 @@ describe.skipIf(!canMount())('a full disk (needs root and loop devices)', () => 
     await plant.start();
     const client = await plant.client();
     let stored = 0;
-    while ((await client.publish(`kept/${stored}`, 'x'.repeat(20_000), true)) === 'puback 0')
+    while (/^puback (0|16)$/.test(await client.publish(`kept/${stored}`, 'x'.repeat(20_000), true)))
       if (++stored === 10) disk.fill(0);
     expect(await plant.save()).toMatchObject({ code: 0 });
     await plant.gateway.kill();
