@@ -15,6 +15,8 @@ const PROGRAMS = [
   ['nngcat', 'nngcat', 'nng-utils'],
   ['nanocat', 'nanocat', 'nanomsg-utils'],
   ['mariadb', 'mariadbd', 'mariadb-server-core'],
+  ['influxd', 'influxd', 'influxdb'],
+  ['victoria-metrics', 'victoria-metrics', 'victoria-metrics'],
   ['slapd', 'slapd', 'slapd'],
   ['gcc', 'gcc', 'gcc'],
   ['nft', 'nft', 'nftables'],

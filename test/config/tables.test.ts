@@ -14,6 +14,8 @@ import { fakeIo } from '../harness/io.ts';
 const load = (text: string, dialect: 'hocon' | 'toml' = 'hocon') => loadConfig({ text: { text, dialect }, env: {} });
 const warningsOf = (text: string): string => load(text).warnings.map(formatProblem).join('\n');
 const rule = (keys: string): string => `tables.t.path = t.db\nrules.r { from = a, to_table = t, ${keys} }`;
+const influx = (keys: string, set = 'device = topic'): string =>
+  `tables.t { url = "http://h/write?db=d", tags = [], ${keys} }\nrules.r { from = a, to_table = t, set { ${set} } }`;
 
 it.each([
   ['tables.t {}', /tables.t.path: is missing/],
@@ -32,8 +34,29 @@ it.each([
   [rule(`set { ${'é'.repeat(32)} = topic }`), /1 to 63 bytes/],
   [rule('to = b'), /rules.r.to: cannot be combined with to_table/],
   [`${rule('set { xmin = topic }')}\ntables.t { path = null, url = "postgres://h/d" }`, /belongs to PostgreSQL/],
+  [`${rule('set { a = topic }')}\ntables.t.key = device`, /rules.r.set: lacks the column "device"/],
+  ['tables.t { path = t.db, key = [a, A] }', /key: the column "A" is there twice/],
+  ['tables.t { url = "http://h/write", tags = [] }', /whole write URL/],
+  ['tables.t { url = "http://h/write?db=d&precision=s", tags = [] }', /remove precision/],
+  ['tables.t.url = "http://h/write?db=d"', /tags: is missing/],
+  [influx('keep = 1d'), /keep: does not work with InfluxDB/],
+  [influx('keep_rows = 5'), /keep_rows: does not work with InfluxDB/],
+  [influx('key = device'), /key: does not work with InfluxDB/],
+  [influx('ssl.cacertfile = ca.pem'), /must begin with https/],
+  [influx('tags = time'), /time cannot be a tag/],
+  [influx('tags = Device'), /no rule sets the column "Device"/],
+  [influx('table = "#a"'), /cannot begin with _ or #/],
+  [influx('table = "a\\nb"'), /line break/],
+  [influx('', '_field = topic'), /rules.r.set: "_field"/],
+  [influx('', '"a\\"b" = topic'), /rules.r.set: .*nor contain/],
 ])('refuses %s', (text, message) => {
   expect(() => load(text)).toThrow(message);
+});
+
+it('keeps an empty list of tags, and shows the new keys only where they are set', () => {
+  expect(load(influx('')).tree.tables).toMatchObject({ t: { tags: [] } });
+  expect(JSON.stringify(load(rule('')).tree.tables)).not.toMatch(/"(tags|key)"/);
+  expect(warningsOf('tables.t { path = t.db, tags = a }')).toMatch(/tags.*no effect/);
 });
 
 it('shows no password', () => {

@@ -1,8 +1,16 @@
 // Assigns the members of a row to the columns of a table, as it was last described. Pure.
 import { JOB_ID, type RowValue, TIME } from '../../formats/row.ts';
 import { timeInUtc } from '../../mqtt/time-value.ts';
-import type { BoundRow, BoundValue, DatabaseColumn, TableLayout, ValueSort } from './database.ts';
+import {
+  type BoundValue,
+  columnNamed,
+  type DatabaseColumn,
+  RowError,
+  type TableLayout,
+  type ValueSort,
+} from './database.ts';
 import { fitted } from './fit.ts';
+import { keyOf, type TimedRow } from './newest.ts';
 
 export interface ParsedRow {
   readonly jobId: string | null;
@@ -38,21 +46,40 @@ export class RowBinder {
   /** null if the table has none. A job_id that holds numbers is the user's own. */
   readonly jobId: DatabaseColumn | null;
   readonly time: DatabaseColumn | null;
+  /** The columns of `key`; none if the table keeps every row. */
+  readonly key: readonly DatabaseColumn[];
+  private readonly keyNames: readonly string[];
   private readonly shapes = new Map<string, RowShape>();
   private last: { readonly names: readonly string[]; readonly shape: RowShape } | null = null;
 
-  constructor(layout: TableLayout) {
-    this.layout = layout;
+  constructor(layout: TableLayout, key: readonly string[]) {
+    // A row that is replaced keeps its serial, which then says nothing about its age.
+    this.layout = key.length === 0 ? layout : { ...layout, serial: null };
+    this.keyNames = key;
+    this.key = key.flatMap((name) => this.columnOf(name) ?? []);
     const [jobId, time] = [JOB_ID, TIME]
       .map((name) => this.columnOf(name))
       .map((one) => (one?.isGenerated ? null : one));
-    this.jobId = jobId !== null && ['text', 'any', 'bytes'].includes(jobId.kind) ? jobId : null;
+    this.jobId = jobId !== null && key.length === 0 && ['text', 'any', 'bytes'].includes(jobId.kind) ? jobId : null;
     this.time = time;
+  }
+
+  /** The columns of each unique index that contains job_id, in lower case. */
+  get jobKeys(): TableLayout['uniqueKeys'] {
+    return this.layout.uniqueKeys.filter((names) => names.includes(JOB_ID));
   }
 
   /** Whether the table itself keeps a row from being written twice. */
   get stopsRepeats(): boolean {
-    return this.jobId !== null && this.layout.jobKeys.length > 0;
+    return this.key.length > 0 || (this.jobId !== null && this.jobKeys.length > 0);
+  }
+
+  /** Whether it has a `key`, but no unique index of exactly those columns. */
+  get lacksKey(): boolean {
+    const key = this.keyNames.map((name) => name.toLowerCase());
+    const isKey = (names: readonly string[]): boolean =>
+      names.length === key.length && key.every((name) => names.includes(name));
+    return key.length > 0 && !this.layout.uniqueKeys.some(isKey);
   }
 
   /** The members for which the table has no column. */
@@ -70,27 +97,39 @@ export class RowBinder {
     const decided = this.layout.columns.map(
       (one): DatabaseColumn => (one === columns[at] ? { ...one, ...holds, isUndecided: false } : one),
     );
-    return new RowBinder({ ...this.layout, columns: decided }).decidedBy(row);
+    return new RowBinder({ ...this.layout, columns: decided }, this.keyNames).decidedBy(row);
   }
 
   /** Throws RowError if a value does not fit its column. */
-  bind(row: ParsedRow, watch: ColumnWatch): BoundRow {
+  bind(row: ParsedRow, watch: ColumnWatch): TimedRow {
     const { present, columns, hasArrival } = this.shapeOf(row);
     const { jobId, timeMs } = row;
     const values: BoundValue[] = present.map((member, i) => {
-      if (holdsText(columns[i]) && isNumber(row.sorts[member])) watch.mixed(columns[i]);
+      if (holdsText(columns[i]) && isNumber(row.sorts[member]) && !this.key.includes(columns[i]))
+        watch.mixed(columns[i]);
       return fitted(row.values[member], columns[i], watch.rounded);
     });
     if (this.jobId !== null) values.push(fitted(jobId, this.jobId, watch.rounded));
     if (hasArrival) values.push(fitted(new Date(timeMs), columns[values.length], watch.rounded));
-    return { jobId, columns, values };
+    const bound = { jobId, columns, values, timeMs };
+    return this.key.length === 0 ? bound : this.keyed(bound, row, watch);
   }
 
-  /** Unquoted names have no case in any database, so a table's author may have written another. */
+  /** Gives the row the time by which it competes with others. Throws RowError if it has no key. */
+  private keyed(bound: TimedRow & { values: BoundValue[] }, row: ParsedRow, watch: ColumnWatch): TimedRow {
+    const { key, time } = this;
+    const lacking = keyOf(bound, key).findIndex((value) => (value ?? null) === null);
+    if (lacking >= 0) throw new RowError('refused', `the column "${key[lacking].name}" of the key is NULL`);
+    if (time === null) return { ...bound, timeMs: 0 };
+    const at = bound.columns.indexOf(time);
+    if (bound.values[at] !== null) return { ...bound, timeMs: timeMsOf(row) };
+    // With the stored time left alone, `keep` would delete a device that still speaks.
+    bound.values[at] = fitted(new Date(row.timeMs), time, watch.rounded);
+    return bound;
+  }
+
   private columnOf(name: string): DatabaseColumn | null {
-    const { columns } = this.layout;
-    const lower = name.toLowerCase();
-    return columns.find((one) => one.name === name) ?? columns.find((one) => one.name.toLowerCase() === lower) ?? null;
+    return columnNamed(this.layout.columns, name);
   }
 
   private shapeOf({ names }: Pick<ParsedRow, 'names'>): RowShape {

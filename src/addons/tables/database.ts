@@ -1,6 +1,7 @@
 // What a kind of database must do for one table. writer.ts does everything that the kinds have in common.
 import type { TableConfig } from '../../config/config.ts';
-import { JOB_ID } from '../../formats/row.ts';
+import { TIME } from '../../formats/row.ts';
+import type { Upsert } from './newest.ts';
 
 export type ServerSettings = Pick<TableConfig, 'url' | 'table' | 'password' | 'passwordFile' | 'tls'>;
 
@@ -47,8 +48,8 @@ export interface DatabaseColumn {
 
 export interface TableLayout {
   readonly columns: readonly DatabaseColumn[];
-  /** The columns of each unique index that contains job_id, in lower case. */
-  readonly jobKeys: readonly (readonly string[])[];
+  /** The columns of each unique index, in lower case. */
+  readonly uniqueKeys: readonly (readonly string[])[];
   /** A column that counts up with each row; null if there is none. */
   readonly serial: DatabaseColumn | null;
   /** False if the rows before a refused one would stay in the table. */
@@ -83,7 +84,7 @@ export class RowError extends Error {
   }
 }
 
-export type TableRight = 'create' | 'insert' | 'alter' | 'delete';
+export type TableRight = 'create' | 'insert' | 'update' | 'alter' | 'delete';
 
 /** It connects when it has to. Every call ends within a time limit, and none is made while another is under way. */
 export interface TableDatabase {
@@ -93,9 +94,15 @@ export interface TableDatabase {
   describe(): Promise<TableLayout | null>;
   /** Creates the table with a serial `rowid`, a unique `job_id` and an indexed `time`. */
   create(): Promise<void>;
+  /** Creates it with a unique key of text columns, in which case counts, and `time`. The key may contain that too. */
+  createKeyed(key: readonly string[]): Promise<void>;
+  /** The SQL with which an operator gives the existing table that key. */
+  keyingOf(key: readonly string[], layout: TableLayout): Promise<string>;
   addColumn(name: string, type: string): Promise<void>;
   /** Writes all rows durably and in order. After a RowError, none of them is written. */
   insert(rows: readonly BoundRow[]): Promise<void>;
+  /** Runs them durably and in order. After a RowError, the earlier ones may have taken effect. */
+  upsert(upserts: readonly Upsert[]): Promise<void>;
   /** Which of these values the column has in the rows that meet `where`; none if this user may not read the table. */
   find(column: DatabaseColumn, jobIds: readonly string[], where: readonly RowCondition[]): Promise<string[]>;
   /**
@@ -150,11 +157,28 @@ export function rowAtMs(index: number | null): number {
   return Math.min(SERVER_LIMITS.upkeepMs, SERVER_LIMITS.stepMs + Math.ceil(Math.abs(index ?? 0) / 20));
 }
 
-/** The columns of each index that contains job_id, from a pair of index and column for each of them. */
-export function jobKeysOf(pairs: readonly (readonly unknown[])[]): string[][] {
+/** The columns of each index, from a pair of index and column for each of them. */
+export function uniqueKeysOf(pairs: readonly (readonly unknown[])[]): string[][] {
   const keys = new Map<unknown, string[]>();
   for (const [index, column] of pairs) keys.set(index, [...(keys.get(index) ?? []), String(column).toLowerCase()]);
-  return [...keys.values()].filter((key) => key.includes(JOB_ID));
+  return [...keys.values()];
+}
+
+/** The columns of a key that a new table gets as text. */
+export function textsOf(key: readonly string[]): string[] {
+  return key.filter((name) => name.toLowerCase() !== TIME);
+}
+
+/** The columns of a key, as an existing table spells them, and those that it lacks. */
+export function keyColumnsIn({ columns }: TableLayout, key: readonly string[]): { names: string[]; missing: string[] } {
+  const found = key.map((name) => columnNamed(columns, name));
+  return { names: key.map((name, i) => found[i]?.name ?? name), missing: key.filter((_, i) => found[i] === null) };
+}
+
+/** Unquoted names have no case in any database, so a table's author may have written another. */
+export function columnNamed(columns: readonly DatabaseColumn[], name: string): DatabaseColumn | null {
+  const lower = name.toLowerCase();
+  return columns.find((one) => one.name === name) ?? columns.find((one) => one.name.toLowerCase() === lower) ?? null;
 }
 
 /** The columns that any of the rows has, and for each row the index of their values; -1 = it gets the default. */

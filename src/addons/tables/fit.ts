@@ -67,7 +67,7 @@ function memberOf(value: Present, column: DatabaseColumn): string {
 }
 
 /** Bytes take the form that PostgreSQL gives them, from which they can be had back. */
-function textOf(value: Present): string {
+export function textOf(value: Present): string {
   if (typeof value !== 'object') return String(value);
   if (value instanceof Uint8Array) return `\\x${Buffer.from(value).toString('hex')}`;
   return value instanceof Date ? value.toISOString() : value.text;
@@ -149,7 +149,7 @@ function isInt64(value: bigint): boolean {
 }
 
 /** Whether a double has this value, or is written with these digits. */
-function isDouble(value: bigint): boolean {
+export function isDouble(value: bigint): boolean {
   const number = Number(value);
   return Number.isFinite(number) && (BigInt(number) === value || String(number) === String(value));
 }

@@ -12,12 +12,12 @@ const MARGIN_MS = 1000;
 
 export async function knownJobIds(
   database: TableDatabase,
-  { jobId, time, layout }: RowBinder,
+  { jobId, time, jobKeys }: RowBinder,
   rows: readonly ParsedRow[],
 ): Promise<Set<string>> {
   const jobIds = rows.flatMap((row) => row.jobId ?? []);
   if (jobId === null || jobIds.length === 0) return new Set();
-  const isTimed = time !== null && layout.jobKeys.every((key) => key.includes(TIME));
+  const isTimed = time !== null && jobKeys.every((key) => key.includes(TIME));
   const known: string[] = [];
   for (const where of isTimed ? rangesOf(rows, time) : [[]]) known.push(...(await database.find(jobId, jobIds, where)));
   return new Set(known);

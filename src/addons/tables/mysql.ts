@@ -6,7 +6,7 @@ import {
   type BoundRow,
   type BoundValue,
   type DatabaseColumn,
-  jobKeysOf,
+  keyColumnsIn,
   type RowCondition,
   RowError,
   rowAt,
@@ -16,9 +16,12 @@ import {
   type TableDatabase,
   type TableLayout,
   type TableRight,
+  textsOf,
+  uniqueKeysOf,
   whereOf,
 } from './database.ts';
 import { bytesOf, MysqlConnection, type MysqlFailure } from './mysql-connection.ts';
+import { assignedBy, keyOf, replaces, type Upsert } from './newest.ts';
 
 /** Data exception, integrity constraint, check option, and a trigger's SIGNAL. */
 const REFUSED_STATES = /^(22|23|44|45)/;
@@ -49,6 +52,13 @@ const SPARE_BYTES = 1024;
 /** MySQL has no limit for idle transactions alone, so the one for idle connections is short during a transaction. */
 const BEGIN = `SET SESSION autocommit = 0, wait_timeout = ${SERVER_LIMITS.idleSeconds}`;
 const END = 'SET SESSION autocommit = 1, wait_timeout = DEFAULT';
+
+/** An index holds 3,072 bytes: this many characters, and a time. */
+const KEY_CHARACTERS = 760;
+/** MariaDB's and MySQL's collation in which case counts, and spaces at the end too. */
+const EXACT_COLLATION = `SELECT collation_name AS name FROM information_schema.collations
+  WHERE collation_name IN ('utf8mb4_nopad_bin', 'utf8mb4_0900_bin')`;
+const OTHER_KEY = 'it would replace the row of another key, as when the collation of the key ignores case';
 
 const KINDS: readonly (readonly [RegExp, Omit<DatabaseColumn, 'name'>])[] = [
   [/^(?:var)?char|^\w*text/, { kind: 'text' }],
@@ -97,7 +107,7 @@ class MysqlTable implements TableDatabase {
     const unique = keys.filter((key) => Number(key.Non_unique) === 0);
     return {
       columns,
-      jobKeys: jobKeysOf(unique.map((key) => [key.Key_name, key.Column_name])),
+      uniqueKeys: uniqueKeysOf(unique.map((key) => [key.Key_name, key.Column_name])),
       serial: columns.find((_, i) => found[i].Extra.includes('auto_increment')) ?? null,
       isAtomic: !NOT_ATOMIC.test(definition),
     };
@@ -107,39 +117,35 @@ class MysqlTable implements TableDatabase {
     await this.run(this.createText);
   }
 
+  async createKeyed(key: readonly string[]): Promise<void> {
+    const type = await this.keyType(key);
+    const texts = textsOf(key).map((name) => `${ticked(name)} ${type}, `);
+    await this.run(`CREATE TABLE ${this.table} (${texts.join('')}${ticked(TIME)} ${this.types.time},
+      PRIMARY KEY (${key.map(ticked)})) ENGINE = InnoDB CHARACTER SET = utf8mb4`);
+  }
+
+  async keyingOf(key: readonly string[], layout: TableLayout): Promise<string> {
+    const { names, missing } = keyColumnsIn(layout, key);
+    const type = await this.keyType(key);
+    const adding = missing.map(
+      (name) => `ADD ${ticked(name)} ${name.toLowerCase() === TIME ? this.types.time : type}, `,
+    );
+    // A LONGTEXT cannot be a key, and the usual collations ignore case.
+    const texts = layout.columns.filter(({ name, kind }) => kind === 'text' && names.includes(name));
+    const changes = [...adding, ...texts.map(({ name }) => `MODIFY ${ticked(name)} ${type}, `)];
+    return `ALTER TABLE ${this.table} ${changes.join('')}ADD UNIQUE (${names.map(ticked).join(', ')})`;
+  }
+
   async addColumn(name: string, type: string): Promise<void> {
     await this.run(`ALTER TABLE ${this.table} ADD COLUMN ${ticked(name)} ${type}`, undefined, SERVER_LIMITS.upkeepMs);
   }
 
-  async insert(rows: readonly BoundRow[]): Promise<void> {
-    const { connection } = this;
-    const { columns, indexesOf } = alignColumns(rows);
-    const values: BoundValue[] = [];
-    const tuples = rows.map((row) => {
-      const indexes = indexesOf(row);
-      for (const i of indexes) if (i >= 0) values.push(boundOf(row.values[i], row.columns[i]));
-      return `(${indexes.map((i) => (i < 0 ? 'DEFAULT' : '?')).join(',')})`;
-    });
-    await connection.connect();
-    // The server would close the connection, which looks like an outage.
-    if (values.length > SERVER_LIMITS.parameters || bytesOf(values) + SPARE_BYTES > connection.maxPacketBytes)
-      throw new RowError('refused', "the row is larger than the server's max_allowed_packet");
-    const sql = `INSERT INTO ${this.table} (${columns.map(({ name }) => ticked(name)).join(', ')}) VALUES ${tuples}`;
-    // With a commit of its own, a statement that hangs is rolled back when we give it up.
-    await connection.run(BEGIN);
-    try {
-      await this.run(sql, values);
-      await this.end('COMMIT');
-    } catch (error) {
-      const { errno = 0, sqlState = '', message } = error as MysqlFailure;
-      if (!REFUSED_STATES.test(sqlState) && !REFUSED.includes(errno)) {
-        connection.drop();
-        throw error;
-      }
-      await this.end('ROLLBACK');
-      const isRepeat = errno === DUPLICATE && rows.some(({ jobId }) => jobId !== null && message.includes(jobId));
-      throw new RowError(isRepeat ? 'repeat' : 'refused', message);
-    }
+  insert(rows: readonly BoundRow[]): Promise<void> {
+    return this.write(rows, null);
+  }
+
+  async upsert(upserts: readonly Upsert[]): Promise<void> {
+    for (const upsert of upserts) await this.write(upsert.rows, upsert);
   }
 
   async find({ name }: DatabaseColumn, jobIds: readonly string[], where: readonly RowCondition[]): Promise<string[]> {
@@ -176,7 +182,10 @@ class MysqlTable implements TableDatabase {
     if (right === 'create') await connection.validate(this.createText);
     // MariaDB takes no empty row for a view, but says so only to a user who may insert.
     else if (right === 'insert') await except(VALUE_COUNT, connection.validate(`INSERT INTO ${table} () VALUES ()`));
-    else if (right === 'delete') {
+    else if (right === 'update') {
+      const [{ Field: name }] = await this.run<ShownColumn>(`SHOW COLUMNS FROM ${table}`);
+      await connection.validate(`UPDATE ${table} SET ${ticked(name)} = ${ticked(name)}`);
+    } else if (right === 'delete') {
       await connection.validate(`SELECT * FROM ${table}`);
       await connection.validate(`DELETE FROM ${table}`);
     } else {
@@ -195,6 +204,59 @@ class MysqlTable implements TableDatabase {
       INDEX (${ticked(TIME)})) ENGINE = InnoDB CHARACTER SET = utf8mb4`;
   }
 
+  private async write(rows: readonly BoundRow[], upsert: Upsert | null): Promise<void> {
+    const { connection } = this;
+    const { columns, indexesOf } = alignColumns(rows);
+    const values: BoundValue[] = [];
+    const tuples = rows.map((row) => {
+      const indexes = indexesOf(row);
+      for (const i of indexes) if (i >= 0) values.push(boundOf(row.values[i], row.columns[i]));
+      return `(${indexes.map((i) => (i < 0 ? 'DEFAULT' : '?')).join(',')})`;
+    });
+    const end = upsert === null ? '' : onDuplicate(upsert, values);
+    await connection.connect();
+    // The server would close the connection, which looks like an outage.
+    if (values.length > SERVER_LIMITS.parameters || bytesOf(values) + SPARE_BYTES > connection.maxPacketBytes)
+      throw new RowError('refused', "the row is larger than the server's max_allowed_packet");
+    const sql = `INSERT INTO ${this.table} (${columns.map(({ name }) => ticked(name))}) VALUES ${tuples} ${end}`;
+    // With a commit of its own, a statement that hangs is rolled back when we give it up.
+    await connection.run(BEGIN);
+    let isRight: boolean;
+    try {
+      await this.run(sql, values);
+      isRight = upsert === null || (await this.hasOwnRows(upsert));
+      await this.end(isRight ? 'COMMIT' : 'ROLLBACK');
+    } catch (error) {
+      const { errno = 0, sqlState = '', message } = error as MysqlFailure;
+      if (!REFUSED_STATES.test(sqlState) && !REFUSED.includes(errno)) {
+        connection.drop();
+        throw error;
+      }
+      await this.end('ROLLBACK');
+      const isRepeat = errno === DUPLICATE && rows.some(({ jobId }) => jobId !== null && message.includes(jobId));
+      throw new RowError(isRepeat ? 'repeat' : 'refused', message);
+    }
+    if (!isRight) throw new RowError('refused', OTHER_KEY);
+  }
+
+  /** Whether each key has its row. MySQL also replaces a row that is equal by its collation, or in another index. */
+  private async hasOwnRows({ rows, key }: Upsert): Promise<boolean> {
+    const keys = rows.map((row) => keyOf(row, key).map((value, i) => boundOf(value, key[i])));
+    const names = key.map(({ name }) => ticked(name));
+    const sql = `SELECT ${names} FROM ${this.table} WHERE (${names}) IN (${keys.map(() => `(${key.map(() => '?')})`)})`;
+    const found = await this.run<Record<string, unknown>>(sql, keys.flat());
+    const spelling = (values: readonly unknown[]): string =>
+      JSON.stringify(values.filter((_, i) => key[i].kind === 'text'));
+    const wanted = new Set(keys.map(spelling));
+    return found.length === rows.length && found.every((row) => wanted.has(spelling(key.map(({ name }) => row[name]))));
+  }
+
+  private async keyType(key: readonly string[]): Promise<string> {
+    const [exact] = await this.run<{ name: string }>(EXACT_COLLATION);
+    const characters = Math.floor(KEY_CHARACTERS / Math.max(1, textsOf(key).length));
+    return `VARCHAR(${characters}) COLLATE ${exact?.name ?? 'utf8mb4_bin'}`;
+  }
+
   private async end(statement: 'COMMIT' | 'ROLLBACK'): Promise<void> {
     const { connection } = this;
     await connection.run(statement);
@@ -203,11 +265,7 @@ class MysqlTable implements TableDatabase {
 
   /** Adds the values of the conditions to `values`. */
   private from(where: readonly RowCondition[], values: BoundValue[]): string {
-    const bind = (value: BoundValue, column: DatabaseColumn): string => {
-      values.push(boundOf(value, column));
-      return '?';
-    };
-    return `FROM ${this.table} WHERE ${whereOf(where, ticked, bind)}`;
+    return `FROM ${this.table} WHERE ${whereOf(where, ticked, binding(values))}`;
   }
 
   private async run<R>(sql: string, values?: readonly BoundValue[], limitMs?: number): Promise<R[]> {
@@ -222,6 +280,25 @@ class MysqlTable implements TableDatabase {
 
 export function openMysql(settings: ServerSettings, clock: Clock): TableDatabase {
   return new MysqlTable(settings, clock);
+}
+
+/** The end of the INSERT. Adds its parameters to `values`. */
+function onDuplicate(upsert: Upsert, values: BoundValue[]): string {
+  const fresh = (name: string): string => `VALUES(${ticked(name)})`;
+  const dialect = { quote: ticked, stored: ticked, fresh, bind: binding(values) };
+  const assignments = assignedBy(upsert).map(({ name }) => {
+    const old = ticked(name);
+    return `${old} = IF(${fresh(name)} IS NOT NULL AND (${replaces(upsert, dialect)}), ${fresh(name)}, ${old})`;
+  });
+  return `ON DUPLICATE KEY UPDATE ${assignments.join(', ')}`;
+}
+
+/** A function that adds a value to `values`, and returns its placeholder. */
+function binding(values: BoundValue[]): (value: BoundValue, column: DatabaseColumn) => string {
+  return (value, column) => {
+    values.push(boundOf(value, column));
+    return '?';
+  };
 }
 
 function ticked(name: string): string {

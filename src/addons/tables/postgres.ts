@@ -8,7 +8,7 @@ import {
   type BoundRow,
   type BoundValue,
   type DatabaseColumn,
-  jobKeysOf,
+  keyColumnsIn,
   quoted,
   type RowCondition,
   RowError,
@@ -19,8 +19,11 @@ import {
   type TableDatabase,
   type TableLayout,
   type TableRight,
+  textsOf,
+  uniqueKeysOf,
   whereOf,
 } from './database.ts';
+import { onConflict, type Upsert } from './newest.ts';
 
 /**
  * Data exception, integrity constraint, check option, a value that is too large or too deep, and the errors of a
@@ -48,6 +51,7 @@ const UNIQUE_INDEXES = `WITH RECURSIVE parts(part) AS (
     JOIN pg_class c ON c.oid = indexrelid JOIN pg_attribute ON attrelid = indrelid AND attnum = ANY (indkey)
   WHERE indisunique AND indpred IS NULL`;
 const MAY_CREATE = `SELECT coalesce(has_schema_privilege(coalesce($1, current_schema()), 'CREATE'), false) AS may`;
+const MAY_UPDATE = `SELECT has_any_column_privilege($1, 'SELECT') AND has_any_column_privilege($1, 'UPDATE') AS may`;
 const MAY_ALTER = `SELECT pg_has_role(relowner, 'USAGE') AS may FROM pg_class WHERE oid = to_regclass($1)`;
 /** The default of a serial column needs a right of its own, unlike an identity. */
 const DENIED_SEQUENCES = `SELECT name FROM pg_attribute, pg_get_serial_sequence(attrelid::regclass::text, attname) name
@@ -129,7 +133,7 @@ class PostgresTable implements TableDatabase {
     this.jobIndexes.clear();
     const columns = found.map(columnOf);
     const serial = columns.find((_, i) => found[i].isSerial) ?? null;
-    return { columns, jobKeys: jobKeysOf(indexes.map(({ id, name }) => [id, name])), serial, isAtomic: true };
+    return { columns, uniqueKeys: uniqueKeysOf(indexes.map(({ id, name }) => [id, name])), serial, isAtomic: true };
   }
 
   async risingSerial(serial: DatabaseColumn): Promise<DatabaseColumn | null> {
@@ -146,28 +150,30 @@ class PostgresTable implements TableDatabase {
       ${JOB_ID} text COLLATE "C" UNIQUE, "${TIME}" timestamptz); CREATE INDEX ON ${this.table} ("${TIME}")`);
   }
 
+  async createKeyed(key: readonly string[]): Promise<void> {
+    const texts = textsOf(key).map((name) => `${quoted(name)} text, `);
+    const names = key.map((name) => quoted(name.toLowerCase() === TIME ? TIME : name));
+    await this.query(`CREATE TABLE ${this.table} (${texts.join('')}"${TIME}" timestamptz, PRIMARY KEY (${names}))`);
+  }
+
+  async keyingOf(key: readonly string[], layout: TableLayout): Promise<string> {
+    const { names, missing } = keyColumnsIn(layout, key);
+    const adding = missing.map(
+      (name) => `ADD ${quoted(name)} ${name.toLowerCase() === TIME ? this.types.time : 'text'}, `,
+    );
+    return `ALTER TABLE ${this.table} ${adding.join('')}ADD UNIQUE (${names.map(quoted).join(', ')})`;
+  }
+
   async addColumn(name: string, type: string): Promise<void> {
     await this.query(`ALTER TABLE ${this.table} ADD COLUMN ${quoted(name)} ${type}`);
   }
 
-  async insert(rows: readonly BoundRow[]): Promise<void> {
-    const { columns, indexesOf } = alignColumns(rows);
-    if (rows.length * columns.length > SERVER_LIMITS.parameters) throw new RowError('refused', 'too many values');
-    const values: BoundValue[] = [];
-    const tuples = rows.map((row) => {
-      const places = indexesOf(row).map((i) => (i < 0 ? 'DEFAULT' : `$${values.push(row.values[i])}`));
-      return `(${places.join(',') || 'DEFAULT'})`;
-    });
-    const names = columns.length === 0 ? '' : `(${columns.map(({ name }) => quoted(name)).join(', ')})`;
-    try {
-      const sql = `INSERT INTO ${this.table} ${names} VALUES ${tuples.join(',')}`;
-      await changing(this.connection.transact(sql, values, SERVER_LIMITS.answerMs, SERVER_LIMITS.idleSeconds));
-    } catch (error) {
-      const { code = '', constraint = '', message = '', routine } = causeOf(error);
-      if (!REFUSED.test(code) && routine !== ROW_POLICY) throw error;
-      const isRepeat = code === UNIQUE_VIOLATION && (await this.isJobIndex(constraint));
-      throw new RowError(isRepeat ? 'repeat' : 'refused', message);
-    }
+  insert(rows: readonly BoundRow[]): Promise<void> {
+    return this.write(rows, null);
+  }
+
+  async upsert(upserts: readonly Upsert[]): Promise<void> {
+    for (const upsert of upserts) await this.write(upsert.rows, upsert);
   }
 
   async find({ name }: DatabaseColumn, jobIds: readonly string[], where: readonly RowCondition[]): Promise<string[]> {
@@ -211,6 +217,7 @@ class PostgresTable implements TableDatabase {
     };
     if (right === 'create') await insist(MAY_CREATE, this.schema, 'permission denied for its schema');
     else if (right === 'alter') await insist(MAY_ALTER, table, 'this user does not own the table');
+    else if (right === 'update') await insist(MAY_UPDATE, table, 'permission denied to select and update');
     else if (right === 'delete') await this.query(`EXPLAIN DELETE FROM ${table} t WHERE t IS NULL`);
     else {
       await this.query(`EXPLAIN INSERT INTO ${table} DEFAULT VALUES`);
@@ -221,6 +228,33 @@ class PostgresTable implements TableDatabase {
 
   close(): void {
     this.connection.close();
+  }
+
+  private async write(rows: readonly BoundRow[], upsert: Upsert | null): Promise<void> {
+    const { columns, indexesOf } = alignColumns(rows);
+    const values: BoundValue[] = [];
+    const tuples = rows.map((row) => {
+      const places = indexesOf(row).map((i) => (i < 0 ? 'DEFAULT' : `$${values.push(row.values[i])}`));
+      return `(${places.join(',') || 'DEFAULT'})`;
+    });
+    const names = columns.length === 0 ? '' : `(${columns.map(({ name }) => quoted(name)).join(', ')})`;
+    const dialect = {
+      quote: quoted,
+      stored: (name: string) => `stored.${quoted(name)}`,
+      fresh: (name: string) => `excluded.${quoted(name)}`,
+      bind: (value: BoundValue) => `$${values.push(value)}`,
+    };
+    const end = upsert === null ? '' : onConflict(upsert, dialect);
+    if (values.length > SERVER_LIMITS.parameters) throw new RowError('refused', 'too many values');
+    try {
+      const sql = `INSERT INTO ${this.table} AS stored ${names} VALUES ${tuples.join(',')} ${end}`;
+      await changing(this.connection.transact(sql, values, SERVER_LIMITS.answerMs, SERVER_LIMITS.idleSeconds));
+    } catch (error) {
+      const { code = '', constraint = '', message = '', routine } = causeOf(error);
+      if (!REFUSED.test(code) && routine !== ROW_POLICY) throw error;
+      const isRepeat = code === UNIQUE_VIOLATION && (await this.isJobIndex(constraint));
+      throw new RowError(isRepeat ? 'repeat' : 'refused', message);
+    }
   }
 
   /** Adds the values of the conditions to `values`. */

@@ -1,16 +1,18 @@
 // Passes what the dispatcher hands it to a table's writer, one batch at a time, which keeps the order. The database's
 // error code says whose fault a failure is, so a refused row becomes a dead letter without the dispatcher's probes.
+// Those are needed only for a server that rejects a whole batch without saying so (influx.ts).
 import { Backoff } from '../../base/backoff.ts';
 import { type Clock, type Timer, within } from '../../base/clock.ts';
 import type { Cell } from '../../base/metrics.ts';
 import { cutText } from '../../base/text/cut.ts';
-import type { Delivery } from '../../queue/delivery.ts';
+import type { Delivery, FailureHints } from '../../queue/delivery.ts';
 import type { Entry, Queue } from '../../queue/queue.ts';
 import { BATCH_BYTES, SinkSender } from '../sink/sender.ts';
 import type { Ageing } from './ageing.ts';
 import { SERVER_LIMITS } from './database.ts';
+import type { TableNotice } from './notices.ts';
 import type { RowTimes } from './times.ts';
-import type { RowBatch, RowWriter, TableNotice, WriteOutcome } from './writer.ts';
+import type { RowBatch, RowWriter, WriteOutcome } from './writer.ts';
 
 const BATCH_ROWS = 1000;
 /** After a batch that was written within this time, one of twice the size would be in time too. */
@@ -36,6 +38,7 @@ export interface TableSenderParts {
   readonly clock: Clock;
   readonly written: Cell;
   readonly failures: Cell;
+  readonly skipped: Cell;
   readonly notice: (notice: TableNotice) => void;
 }
 
@@ -51,7 +54,8 @@ export class TableSender extends SinkSender {
   private batch: Delivery[] = [];
   private batchBytes = 0;
   /** Lowered by failures: with a slow trigger, a whole batch would never be written within the time limit. */
-  private maxRows: number = BATCH_ROWS;
+  private maxRows: number;
+  private readonly fullRows: number;
   /** The call of the writer that is under way. */
   private call: Promise<void> | null = null;
   private needsTrim = false;
@@ -63,7 +67,10 @@ export class TableSender extends SinkSender {
   private committed: number | null = -1;
 
   constructor(settings: TableSenderSettings, parts: TableSenderParts) {
-    super(parts.queue, parts.clock, { size: BATCH_ROWS, intervalMs: settings.commitIntervalMs });
+    const size = parts.writer.batchRows ?? BATCH_ROWS;
+    super(parts.queue, parts.clock, { size, intervalMs: settings.commitIntervalMs });
+    this.fullRows = size;
+    this.maxRows = size;
     this.settings = settings;
     this.parts = parts;
   }
@@ -185,7 +192,7 @@ export class TableSender extends SinkSender {
   private resize(rows: number, { problem }: WriteOutcome, tookMs: number): void {
     if (problem !== null && rows > 1) this.maxRows = Math.ceil(rows / 4);
     else if (problem === null && rows >= this.maxRows && tookMs < QUICK_MS)
-      this.maxRows = Math.min(BATCH_ROWS, 2 * rows);
+      this.maxRows = Math.min(this.fullRows, 2 * rows);
   }
 
   private trim(): void {
@@ -217,7 +224,7 @@ export class TableSender extends SinkSender {
   }
 
   private rowsOf(batch: readonly Delivery[]): RowBatch {
-    const { queue, times } = this.parts;
+    const { queue, times, clock } = this.parts;
     const stamps = batch.map(({ entry }) => times.read(entry.label));
     return {
       rows: batch.map(({ entry: { message } }) => {
@@ -227,21 +234,21 @@ export class TableSender extends SinkSender {
       jobIds: stamps.map(({ jobId }) => jobId),
       timesMs: stamps.map(({ timeMs }) => timeMs),
       shownMs: stamps.map(({ shownMs }) => shownMs),
+      nowMs: clock.now(),
       mayWait: this.state !== 'draining' && queue.roomBytes > queue.depthBytes,
     };
   }
 
-  private report(batch: readonly Delivery[], { settled, refused, problem, warning, notices }: WriteOutcome): void {
+  private report(batch: readonly Delivery[], outcome: WriteOutcome): void {
+    const { settled, problem, warning, rejection, askedMs = 0 } = outcome;
     const { dispatcher } = this;
-    const { queue, written, failures, notice } = this.parts;
-    for (const one of notices) notice(one);
-    for (const [i, delivery] of batch.slice(0, settled).entries()) {
-      const reason = refused.get(i);
-      if (reason === undefined) {
-        written.value++;
-        dispatcher.delivered(delivery);
-      } else queue.deadLetter(delivery.entry, cutText(reason, REASON_CHARACTERS));
+    const { queue, failures, notice } = this.parts;
+    for (const one of outcome.notices) notice(one);
+    if (rejection !== undefined) {
+      this.rejected(batch, cutText(problem ?? '', REASON_CHARACTERS), rejection);
+      return;
     }
+    this.settle(batch.slice(0, settled), outcome);
     if (warning !== null && this.warning === null) notice({ id: 'TAB-READERS', fields: { warning } });
     this.warning = warning;
     const rest = batch.slice(settled);
@@ -258,14 +265,37 @@ export class TableSender extends SinkSender {
     }
     failures.value++;
     this.isOverdue = true;
-    if (rest.length > 0) dispatcher.unavailable(rest, this.failure);
-    this.retryWhileEmpty();
+    if (rest.length > 0) dispatcher.unavailable(rest, this.failure, askedMs);
+    this.retryWhileEmpty(askedMs);
+  }
+
+  private settle(deliveries: readonly Delivery[], outcome: WriteOutcome): void {
+    const { queue, written, skipped } = this.parts;
+    for (const [i, delivery] of deliveries.entries()) {
+      const reason = outcome.refused.get(i);
+      if (reason !== undefined) {
+        queue.deadLetter(delivery.entry, cutText(reason, REASON_CHARACTERS));
+        continue;
+      }
+      // The server has not seen a skipped row, so that must not pass for a witness.
+      const isWritten = outcome.skipped?.has(i) !== true;
+      (isWritten ? written : skipped).value++;
+      this.dispatcher.delivered(delivery, isWritten);
+    }
+  }
+
+  private rejected(batch: readonly Delivery[], reason: string, hints: FailureHints): void {
+    this.failure = null;
+    this.isOverdue = true;
+    this.parts.queue.online = true;
+    if (batch.length === 1) this.dispatcher.failed(batch[0], 'rejected', reason, hints);
+    else if (batch.length > 1) this.dispatcher.batchFailed(batch, 'rejected', reason);
   }
 
   /** The dispatcher probes only with rows. Without any, the status would never learn that the database is back. */
-  private retryWhileEmpty(): void {
+  private retryWhileEmpty(askedMs = 0): void {
     if (this.state !== 'running') return;
-    this.retrying = this.parts.clock.after(this.backoff.next(), () => {
+    this.retrying = this.parts.clock.after(Math.max(askedMs, this.backoff.next()), () => {
       if (this.call === null && this.parts.queue.depth === 0) this.write();
       else this.retryWhileEmpty();
     });

@@ -5,15 +5,18 @@ import {
   type BoundRow,
   type BoundValue,
   type DatabaseColumn,
-  jobKeysOf,
+  keyColumnsIn,
   quoted,
   type RowCondition,
   RowError,
   rowAt,
   type TableDatabase,
   type TableLayout,
+  textsOf,
+  uniqueKeysOf,
   whereOf,
 } from './database.ts';
+import { onConflict, type Upsert } from './newest.ts';
 import { numberOf, query, type SqliteFile } from './sqlite-file.ts';
 
 const SQLITE_ERROR = 1;
@@ -25,6 +28,13 @@ const SPARE_PART = 0.1;
 const RECLAIMED_PAGES = 1000;
 /** What is read of a column without a type, each time that the table is described. It takes some milliseconds. */
 const SAMPLE = { rows: 100_000, values: 1000, characters: 40 } as const;
+
+interface InsertedRows {
+  readonly rows: readonly BoundRow[];
+  /** What follows the values in their statement, and the parameters of that. */
+  readonly end: string;
+  readonly more: readonly BoundValue[];
+}
 
 export class SqliteTable implements TableDatabase {
   /** A column need not wait for a value: without a type, the values that it holds decide (byItsValues). */
@@ -60,13 +70,14 @@ export class SqliteTable implements TableDatabase {
       const keys = found.filter(([, , , pk]) => pk !== 0);
       // Such a key is the rowid, under a name by which a rule may fill it.
       const serial = keys.length === 1 && /^INTEGER$/i.test(String(keys[0][1])) ? String(keys[0][0]) : ROW_ID;
+      const indexed = [...query(db, unique, [this.name]), ...(serial === ROW_ID ? [] : [[null, serial]])];
       return {
         columns: found.map(([name, type, hidden]) => {
           const column = columnOf(String(name), String(type), hidden !== 0);
           const isOwn = [JOB_ID, TIME].includes(column.name.toLowerCase());
           return type === '' && !isOwn ? this.byItsValues(db, column, hasRowid) : column;
         }),
-        jobKeys: jobKeysOf(query(db, unique, [this.name])),
+        uniqueKeys: uniqueKeysOf(indexed),
         serial: hasRowid ? { name: serial, kind: 'integer' } : null,
         isAtomic: true,
       };
@@ -75,15 +86,25 @@ export class SqliteTable implements TableDatabase {
 
   async create(): Promise<void> {
     this.file.use((db) => {
-      // A table that was renamed has kept the name of its index.
-      let index = `${this.name}_${TIME}`;
-      while (query(db, 'SELECT 1 FROM sqlite_master WHERE name = ? COLLATE NOCASE', [index]).length > 0) index += '_';
       const create = (): void => {
         db.exec(`CREATE TABLE ${this.table} (${JOB_ID} TEXT UNIQUE, ${TIME} TEXT)`);
-        db.exec(`CREATE INDEX ${quoted(index)} ON ${this.table} (${TIME})`);
+        db.exec(`CREATE INDEX ${this.newIndex(db, TIME)} ON ${this.table} (${TIME})`);
       };
       changing(() => transaction(db, create));
     });
+  }
+
+  async createKeyed(key: readonly string[]): Promise<void> {
+    const texts = textsOf(key).map((name) => `${quoted(name)} TEXT NOT NULL, `);
+    const sql = `CREATE TABLE ${this.table} (${texts.join('')}${TIME} TEXT, PRIMARY KEY (${key.map(quoted)}))`;
+    this.file.use((db) => changing(() => db.exec(sql)));
+  }
+
+  async keyingOf(key: readonly string[], layout: TableLayout): Promise<string> {
+    const { names, missing } = keyColumnsIn(layout, key);
+    const adding = missing.map((name) => `ALTER TABLE ${this.table} ADD ${quoted(name)} TEXT; `);
+    const index = this.file.use((db) => this.newIndex(db, 'key'));
+    return `${adding.join('')}CREATE UNIQUE INDEX ${index} ON ${this.table} (${names.map(quoted).join(', ')})`;
   }
 
   async addColumn(name: string, type: string): Promise<void> {
@@ -91,26 +112,21 @@ export class SqliteTable implements TableDatabase {
   }
 
   async insert(rows: readonly BoundRow[]): Promise<void> {
-    this.file.use((db) => {
-      let last: { readonly columns: BoundRow['columns']; readonly statement: Statement } | null = null;
-      let sql = '';
-      try {
-        transaction(db, () => {
-          for (const { columns, values } of rows) {
-            if (last?.columns !== columns) {
-              sql = this.insertOf(columns);
-              last = { columns, statement: this.inserts.get(sql) ?? db.prepare(sql, false) };
-              this.inserts.set(sql, last.statement);
-            }
-            last.statement.run(values);
-          }
-        });
-      } catch (error) {
-        // In libsql, a statement that has failed stays unusable.
-        this.inserts.delete(sql);
-        throw classified(error, () => compiles(db, sql));
-      }
+    this.write([{ rows, end: '', more: [] }]);
+  }
+
+  async upsert(upserts: readonly Upsert[]): Promise<void> {
+    const parts = upserts.map((upsert) => {
+      const more: BoundValue[] = [];
+      const end = onConflict(upsert, {
+        quote: quoted,
+        stored: quoted,
+        fresh: (name) => `excluded.${quoted(name)}`,
+        bind: (value) => `?${upsert.rows[0].columns.length + more.push(value)}`,
+      });
+      return { rows: upsert.rows, end, more };
     });
+    this.write(parts);
   }
 
   async find({ name }: DatabaseColumn, jobIds: readonly string[], where: readonly RowCondition[]): Promise<string[]> {
@@ -175,6 +191,38 @@ export class SqliteTable implements TableDatabase {
   }
 
   close(): void {}
+
+  /** In one transaction. */
+  private write(parts: readonly InsertedRows[]): void {
+    this.file.use((db) => {
+      let sql = '';
+      const insert = ({ rows, end, more }: InsertedRows): void => {
+        let last: { readonly columns: BoundRow['columns']; readonly statement: Statement } | null = null;
+        for (const { columns, values } of rows) {
+          if (last === null || last.columns !== columns) {
+            sql = `${this.insertOf(columns)} ${end}`;
+            last = { columns, statement: this.inserts.get(sql) ?? db.prepare(sql, false) };
+            this.inserts.set(sql, last.statement);
+          }
+          last.statement.run(more.length === 0 ? values : [...values, ...more]);
+        }
+      };
+      try {
+        transaction(db, () => parts.forEach(insert));
+      } catch (error) {
+        // In libsql, a statement that has failed stays unusable.
+        this.inserts.delete(sql);
+        throw classified(error, () => compiles(db, sql));
+      }
+    });
+  }
+
+  /** A quoted name that is free. A table that was renamed has kept the names of its indexes. */
+  private newIndex(db: Database, suffix: string): string {
+    let index = `${this.name}_${suffix}`;
+    while (query(db, 'SELECT 1 FROM sqlite_master WHERE name = ? COLLATE NOCASE', [index]).length > 0) index += '_';
+    return quoted(index);
+  }
 
   /** A column without a type counts as one of numbers if its latest values are numbers. */
   private byItsValues(db: Database, column: DatabaseColumn, hasRowid: boolean): DatabaseColumn {

@@ -11,9 +11,10 @@ import { limitsOf, type Queue, type QueueDrop } from '../../queue/queue.ts';
 import type { RuleTarget } from '../rules/rules.ts';
 import { QueueSink } from '../sink/sink.ts';
 import { Ageing } from './ageing.ts';
+import type { TableNotice } from './notices.ts';
 import { TableSender } from './sender.ts';
 import { RowTimes } from './times.ts';
-import type { RowWriter, TableNotice } from './writer.ts';
+import type { RowWriter } from './writer.ts';
 
 export type TableSettings = Omit<TableConfig, 'source'>;
 
@@ -38,6 +39,12 @@ export const TABLE_METRICS = {
   dropped: {
     name: TABLE_KIND.droppedMetric,
     text: 'Rows that did not reach a table, by reason',
+    type: 'counter',
+    unit: 'items',
+  },
+  skipped: {
+    name: 'tidegate_table_skipped_total',
+    text: 'Rows without any field, of which InfluxDB gets no point',
     type: 'counter',
     unit: 'items',
   },
@@ -85,6 +92,7 @@ export class RunningTable implements RuleTarget {
       clock,
       written: metrics.cell(TABLE_METRICS.written, labels),
       failures: metrics.cell(TABLE_METRICS.failures, labels),
+      skipped: settings.server === 'influx' ? metrics.cell(TABLE_METRICS.skipped, labels) : { value: 0 },
       notice: (notice) => this.notice(notice),
     });
     for (const reason of USUAL_DROPS) metrics.cell(TABLE_METRICS.dropped, { ...labels, reason });

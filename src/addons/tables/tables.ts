@@ -1,6 +1,7 @@
 // The tables that rules write their rows to, in SQLite or on a server. Loaded only when one is
 // configured. Each has a queue, "table:<name>", and each row a job id, by which the table refuses a repeat.
-// Begin with table.ts, and follow a row through sender.ts and writer.ts to database.ts.
+// Begin with table.ts, and follow a row through sender.ts and writer.ts to database.ts. InfluxDB has a writer of its
+// own, influx.ts.
 // Source: docs/guides/databases.md.
 import { existsSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
@@ -118,6 +119,7 @@ export class Tables {
   private async writerOf(settings: TableSettings): Promise<RowWriter> {
     const { clock } = this.parts;
     if (settings.server === null) return this.threads.writerOf(settings);
+    if (settings.server === 'influx') return new (await import('./influx.ts')).InfluxWriter(settings, clock);
     const open = await serverOpener(settings.server);
     return new TableWriter(open(settings, clock), settings, () => clock.mono());
   }

@@ -4,10 +4,10 @@ import { resolve } from 'node:path';
 import type { Worker } from 'node:worker_threads';
 import { errorText } from '../../base/errors.ts';
 import { spawnThread } from '../../base/system/thread.ts';
-import type { Retention, TrimOrder } from './pruner.ts';
-import { type RowBatch, type RowWriter, unavailable, type WriteOutcome } from './writer.ts';
+import type { TrimOrder } from './pruner.ts';
+import { type RowBatch, type RowWriter, unavailable, type WriteOutcome, type WriterSettings } from './writer.ts';
 
-export interface SqliteSettings extends Retention {
+export interface SqliteSettings extends WriterSettings {
   readonly path: string;
   readonly table: string;
 }
@@ -74,20 +74,20 @@ export class SqliteThreads {
   private writers = 0;
 
   /** The thread starts with the first call of the result. */
-  writerOf({ path: given, table, keepRows, keepMs }: SqliteSettings): RowWriter {
+  writerOf({ path: given, table, keepRows, keepMs, key }: SqliteSettings): RowWriter {
     const path = resolve(given);
     const thread = this.byPath.get(path) ?? new FileThread(path);
     this.byPath.set(path, thread);
     const writer = ++this.writers;
     const ask = (task: ThreadRequest['task']): Promise<WriteOutcome> => {
       thread.writers.add(writer);
-      return thread.ask({ writer, table, keepRows, keepMs, task });
+      return thread.ask({ writer, table, keepRows, keepMs, key, task });
     };
     return {
       write: ask,
       trim: (trim) => ask({ trim }),
       forecast: (forecast) => ask({ forecast }),
-      close: () => thread.close({ writer, table, keepRows, keepMs, task: 'close' }),
+      close: () => thread.close({ writer, table, keepRows, keepMs, key, task: 'close' }),
     };
   }
 }

@@ -9,12 +9,19 @@ import { timeIn } from '../../mqtt/time-property.ts';
 
 const RADIX = 36;
 const SHOWN_FIELD = 4;
+/** A job id is the name of a stream, and a serial. */
+const STREAM_CHARACTERS = 16;
 
 interface RowStamp {
   readonly jobId: string | null;
   readonly timeMs: number;
   /** NaN if the row was queued by 1.3.0, or for another receiver. */
   readonly shownMs: number;
+}
+
+/** The number of a row within its stream; 0 if it has no job id. */
+export function serialOf(jobId: string | null): number {
+  return Number.parseInt(jobId?.slice(STREAM_CHARACTERS) ?? '', RADIX) || 0;
 }
 
 export class RowTimes {

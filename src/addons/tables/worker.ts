@@ -8,13 +8,13 @@ import { TableWriter, unavailable, type WriteOutcome } from './writer.ts';
 const file = new SqliteFile(workerData.path);
 const writers = new Map<number, TableWriter>();
 
-async function serve({ writer: id, table, task, ...retention }: ThreadRequest): Promise<WriteOutcome> {
+async function serve({ writer: id, table, task, ...settings }: ThreadRequest): Promise<WriteOutcome> {
   if (task === 'close') {
     writers.delete(id);
     if (writers.size === 0) file.close();
     return unavailable('it is closed');
   }
-  const writer = writers.get(id) ?? new TableWriter(new SqliteTable(file, table), retention, () => performance.now());
+  const writer = writers.get(id) ?? new TableWriter(new SqliteTable(file, table), settings, () => performance.now());
   writers.set(id, writer);
   if ('rows' in task) return writer.write(task);
   return 'trim' in task ? writer.trim(task.trim) : writer.forecast(task.forecast);

@@ -3,13 +3,16 @@
 //
 // Rows are settled strictly in order. After a failure it is unknown whether the last statement was committed, so the
 // job ids of the next rows are looked up. If the lookup misses a commit that is still under way, the unique index stops
-// the repeat.
+// the repeat. A table with a `key` needs neither (newest.ts).
 import { errorText } from '../../base/errors.ts';
 import { parseRow, readRowValue } from '../../formats/row.ts';
+import type { FailureHints } from '../../queue/delivery.ts';
 import { type ColumnWatch, type ParsedRow, RowBinder } from './binder.ts';
-import { type BoundRow, RowError, type TableDatabase } from './database.ts';
+import { RowError, type TableDatabase, type TableLayout } from './database.ts';
 import { sortOf } from './fit.ts';
 import { knownJobIds } from './lookup.ts';
+import { type TimedRow, upsertsOf } from './newest.ts';
+import { Notices, type TableNotice } from './notices.ts';
 import { type AgeNews, Pruner, type PruningForecast, type Retention, type TrimOrder } from './pruner.ts';
 
 /** Parallel lists, which pass to a thread faster than objects. */
@@ -20,14 +23,15 @@ export interface RowBatch {
   /** As in ParsedRow. */
   readonly timesMs: readonly number[];
   readonly shownMs: readonly number[];
+  /** The wall-clock time of this attempt. */
+  readonly nowMs: number;
   /** The queue has room for the rows that come while the database rests. */
   readonly mayWait: boolean;
 }
 
-/** Something for the log. */
-export interface TableNotice {
-  readonly id: 'TAB-CREATED' | 'TAB-COLUMN' | 'TAB-REPEATS' | 'TAB-ROUNDED' | 'TAB-MIXED' | 'TAB-KEEP' | 'TAB-READERS';
-  readonly fields: Readonly<Record<string, string>>;
+export interface WriterSettings extends Retention {
+  /** null or empty: the table keeps every row. */
+  readonly key: readonly string[] | null;
 }
 
 export interface WriteOutcome extends AgeNews {
@@ -35,8 +39,14 @@ export interface WriteOutcome extends AgeNews {
   readonly settled: number;
   /** The reasons, by the index of the row. */
   readonly refused: ReadonlyMap<number, string>;
+  /** The indexes of the rows that have nothing to store. */
+  readonly skipped?: ReadonlySet<number>;
   /** Why the database is unavailable; null if it is not. */
   readonly problem: string | null;
+  /** How long it has asked us to wait. */
+  readonly askedMs?: number;
+  /** Set if `problem` is an objection to the batch, which may or may not be the fault of a row. */
+  readonly rejection?: FailureHints;
   /** What is wrong although it is available. */
   readonly warning: string | null;
   /** trim() has something to do. */
@@ -47,6 +57,8 @@ export interface WriteOutcome extends AgeNews {
 
 /** No call rejects, and only close() may be called while another is under way. */
 export interface RowWriter {
+  /** The most rows of a batch, if it prefers a size of its own. */
+  readonly batchRows?: number;
   /** An empty batch only connects, and creates the table. */
   write(batch: RowBatch): Promise<WriteOutcome>;
   /** One small step of deleting. */
@@ -61,8 +73,30 @@ const MAX_STATEMENTS = 64;
 /** Somebody may alter the table in a way that causes no error. */
 const LAYOUT_LASTS_MS = 60_000;
 
+export const NOTHING_DONE: WriteOutcome = {
+  settled: 0,
+  refused: new Map(),
+  problem: null,
+  warning: null,
+  needsTrim: false,
+  notices: [],
+};
+
 export function unavailable(problem: string): WriteOutcome {
-  return { settled: 0, refused: new Map(), problem, warning: null, needsTrim: false, notices: [] };
+  return { ...NOTHING_DONE, problem };
+}
+
+/** Throws if the table lacks the unique index of its `key`. */
+export async function binderOf(
+  database: TableDatabase,
+  layout: TableLayout,
+  key: readonly string[],
+): Promise<RowBinder> {
+  const binder = new RowBinder(layout, key);
+  if (!binder.lacksKey) return binder;
+  throw new Error(
+    `key needs a unique index. Leave one row for each key, and run: ${await database.keyingOf(key, layout)}`,
+  );
 }
 
 /** The state of one write(). */
@@ -71,36 +105,38 @@ interface Progress {
   /** null: the row is refused, or in the table already. */
   readonly open: (ParsedRow | null)[];
   readonly refused: Map<number, string>;
+  readonly nowMs: number;
   settled: number;
 }
 
 export class TableWriter implements RowWriter {
   private readonly database: TableDatabase;
+  private readonly key: readonly string[];
   private readonly pruner: Pruner;
   private readonly mono: () => number;
   private binder: RowBinder | null = null;
   private describedMs = 0;
   /** The next rows may be in the table already. */
   private isUnsure = true;
-  private notices: TableNotice[] = [];
-  private readonly noticed = new Set<string>();
+  private readonly notices = new Notices();
   private readonly watch: ColumnWatch = {
-    rounded: ({ name }) => this.noticeOnce('TAB-ROUNDED', { column: name }),
-    mixed: ({ name }) => this.noticeOnce('TAB-MIXED', { column: name }),
+    rounded: ({ name }) => this.notices.once('TAB-ROUNDED', { column: name }),
+    mixed: ({ name }) => this.notices.once('TAB-MIXED', { column: name }),
   };
 
-  constructor(database: TableDatabase, retention: Retention, mono: () => number) {
+  constructor(database: TableDatabase, settings: WriterSettings, mono: () => number) {
     this.database = database;
     this.mono = mono;
-    this.pruner = new Pruner(retention, {
+    this.key = settings.key ?? [];
+    this.pruner = new Pruner(settings, {
       database,
       binder: async (isFresh) => (isFresh ? null : this.binder) ?? this.describe(),
-      warn: (error) => this.noticeOnce('TAB-KEEP', { error: errorText(error) }),
+      warn: (error) => this.notices.once('TAB-KEEP', { error: errorText(error) }),
     });
   }
 
   async write(batch: RowBatch): Promise<WriteOutcome> {
-    const progress = parsed(batch);
+    const progress = parseBatch(batch);
     if (this.mono() - this.describedMs > LAYOUT_LASTS_MS) this.binder = null;
     try {
       if (this.database.rests?.(batch.mayWait)) return this.outcome(progress, null);
@@ -123,8 +159,8 @@ export class TableWriter implements RowWriter {
   async forecast(order: TrimOrder): Promise<WriteOutcome> {
     try {
       const layout = await this.database.describe();
-      const forecast = layout === null ? undefined : await this.pruner.forecast(new RowBinder(layout), order);
-      return { ...unavailable(''), problem: null, forecast };
+      const forecast = layout === null ? undefined : await this.pruner.forecast(new RowBinder(layout, this.key), order);
+      return { ...NOTHING_DONE, forecast };
     } catch (error) {
       return unavailable(errorText(error));
     }
@@ -140,7 +176,7 @@ export class TableWriter implements RowWriter {
       const binder = await this.prepare(progress);
       const rows = progress.open.filter((row) => row !== null).map((row) => binder.bind(row, this.watch));
       if (!binder.layout.isAtomic && rows.length > 1) return false;
-      await this.insert(rows);
+      await this.insert(rows, binder, progress.nowMs);
     } catch (error) {
       if (!(error instanceof RowError)) throw error;
       this.binder = null;
@@ -169,7 +205,11 @@ export class TableWriter implements RowWriter {
     for (let n = 0, size = maxSize; n < MAX_STATEMENTS && progress.settled < open.length; n++) {
       const part = bound.slice(progress.settled, progress.settled + size);
       try {
-        await this.insert(part.filter((row) => row !== null));
+        await this.insert(
+          part.filter((row) => row !== null),
+          binder,
+          progress.nowMs,
+        );
         size = Math.min(maxSize, size * 2);
       } catch (error) {
         if (!(error instanceof RowError) || error.fault === 'changed') throw error;
@@ -181,8 +221,9 @@ export class TableWriter implements RowWriter {
     }
   }
 
-  private async insert(rows: readonly BoundRow[]): Promise<void> {
-    if (rows.length > 0) await this.database.insert(rows);
+  private async insert(rows: readonly TimedRow[], { key, time }: RowBinder, nowMs: number): Promise<void> {
+    if (rows.length === 0) return;
+    await (key.length === 0 ? this.database.insert(rows) : this.database.upsert(upsertsOf(rows, { key, time, nowMs })));
   }
 
   /** Gives the table all that these rows need, and closes those that it has already. */
@@ -195,7 +236,7 @@ export class TableWriter implements RowWriter {
         const type = this.database.types[row.sorts[row.names.indexOf(name)]];
         if (type === null) continue;
         await this.database.addColumn(name, type);
-        this.notices.push({ id: 'TAB-COLUMN', fields: { column: name, type } });
+        this.notices.add('TAB-COLUMN', { column: name, type });
         binder = await this.describe();
       }
     }
@@ -211,26 +252,20 @@ export class TableWriter implements RowWriter {
   private async describe(): Promise<RowBinder> {
     let layout = await this.database.describe();
     if (layout === null) {
-      await this.database.create();
-      this.notices.push({ id: 'TAB-CREATED', fields: {} });
+      await (this.key.length === 0 ? this.database.create() : this.database.createKeyed(this.key));
+      this.notices.add('TAB-CREATED', {});
       layout = await this.database.describe();
     }
     if (layout === null) throw new Error('the table was created, but cannot be found');
-    this.binder = new RowBinder(layout);
+    this.binder = await binderOf(this.database, layout, this.key);
     this.describedMs = this.mono();
-    if (!this.binder.stopsRepeats) this.noticeOnce('TAB-REPEATS', {});
+    if (!this.binder.stopsRepeats) this.notices.once('TAB-REPEATS', {});
     return this.binder;
   }
 
-  private noticeOnce(id: TableNotice['id'], fields: TableNotice['fields']): void {
-    const key = `${id} ${Object.values(fields)}`;
-    if (!this.noticed.has(key)) this.notices.push({ id, fields });
-    this.noticed.add(key);
-  }
-
-  private outcome({ settled, refused, rows }: Omit<Progress, 'open'>, problem: string | null): WriteOutcome {
-    const { notices, pruner } = this;
-    this.notices = [];
+  private outcome({ settled, refused, rows }: Omit<Progress, 'open' | 'nowMs'>, problem: string | null): WriteOutcome {
+    const { pruner } = this;
+    const notices = this.notices.take();
     const news = pruner.wrote(rows, settled);
     // A pass goes on while rows fail, since it may be making the room that they lack.
     const needsTrim = pruner.isRunning || (problem === null && pruner.isDue);
@@ -238,7 +273,8 @@ export class TableWriter implements RowWriter {
   }
 }
 
-function parsed({ rows, jobIds, timesMs, shownMs }: RowBatch): Progress {
+/** A row that cannot be read is null, and refused. */
+export function parseBatch({ rows, jobIds, timesMs, shownMs, nowMs }: RowBatch): Progress {
   const refused = new Map<number, string>();
   const open = rows.map((text, i): ParsedRow | null => {
     try {
@@ -252,5 +288,5 @@ function parsed({ rows, jobIds, timesMs, shownMs }: RowBatch): Progress {
       return null;
     }
   });
-  return { rows: [...open], open, refused, settled: 0 };
+  return { rows: [...open], open, refused, nowMs, settled: 0 };
 }

@@ -132,6 +132,7 @@ export const MESSAGES = {
   'TAB-REPEATS': 'the table has no unique index on a text column job_id, so a crash can repeat rows',
   'TAB-ROUNDED': 'a column is declared with fewer digits than its values have, so the database rounds them',
   'TAB-MIXED': 'a column of text gets numbers, which compare as text there; store them in a new column with double()',
+  'TAB-EMPTY': 'a row has no value besides its tags and its time, so InfluxDB gets no point for it',
   'TAB-CLOCK': 'the clock is not confirmed, so rows get the time that it shows',
   'TAB-READERS': 'the log of an SQLite file keeps growing',
   'TAB-KEEP': 'old rows cannot be deleted, so the table grows beyond keep or keep_rows',

@@ -3,9 +3,9 @@
 import { closeSync, constants, existsSync, openSync, readSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { keysOf } from '../../addons/rules/compiler.ts';
-import { RowBinder } from '../../addons/tables/binder.ts';
 import type { TableDatabase, TableRight } from '../../addons/tables/database.ts';
 import { serverOpener } from '../../addons/tables/servers.ts';
+import { binderOf } from '../../addons/tables/writer.ts';
 import { systemClock } from '../../base/clock.ts';
 import { errorText } from '../../base/errors.ts';
 import { isInMemory } from '../../base/system/disk-room.ts';
@@ -27,7 +27,9 @@ export async function checkTables(
     const key = `tables.${table.name}`;
     const passwordFile = table.passwordFile && resolve(cwd, table.passwordFile);
     if (table.server === null) checkFile(key, resolve(cwd, table.path), found);
-    else if (dials) {
+    else if (table.server === 'influx') {
+      if (dials) await checkInflux({ ...table, passwordFile }, found);
+    } else if (dials) {
       const writing = rules.filter(({ enable, toTable }) => enable && toTable === table.name);
       const columns = new Set(writing.flatMap((rule) => keysOf(rule).map(([name]) => name)));
       const database = (await serverOpener(table.server))({ ...table, passwordFile }, systemClock);
@@ -62,6 +64,24 @@ function headerProblem(file: string): string | null {
   }
 }
 
+async function checkInflux(table: TableConfig, found: Findings): Promise<void> {
+  const key = `tables.${table.name}`;
+  const writer = new (await import('../../addons/tables/influx.ts')).InfluxWriter(table, systemClock);
+  try {
+    const doubt = await writer.examine();
+    if (doubt === null) found.ok(`${key}: the server answers, and accepts the login and the database`);
+    else
+      found.warn(
+        `${key}: the database is not checked, since the server refuses an empty write: ${doubt}`,
+        'InfluxDB 2 and 3 may do that; if the answer names another cause, correct the url',
+      );
+  } catch (error) {
+    found.fail(`${key}: ${errorText(error)}`, 'check its url and password, and that the database or bucket exists');
+  } finally {
+    await writer.close();
+  }
+}
+
 async function checkServer(
   table: TableConfig,
   columns: readonly string[],
@@ -75,9 +95,10 @@ async function checkServer(
     });
   try {
     const layout = await database.describe();
-    const binder = layout && new RowBinder(layout);
+    const binder = layout && (await binderOf(database, layout, table.key ?? []));
     const missing = binder?.missingOf({ names: columns }) ?? [];
     await (binder === null ? need('create', 'the table cannot be created') : need('insert', 'no row can be written'));
+    if (binder?.key.length) await need('update', 'no row can be replaced');
     if (missing.length > 0) await need('alter', `the columns ${missing.join(', ')} cannot be added`);
     if (binder !== null && table.keepRows + table.keepMs > 0)
       await need('delete', `${table.keepRows > 0 ? 'keep_rows' : 'keep'} cannot delete`);

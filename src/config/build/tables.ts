@@ -1,7 +1,8 @@
 // Builds the tables from the checked tree, and checks the rules that write to them. Pure: problems go to the sink.
 import { resolve } from 'node:path';
 import { databaseServerOf } from '../../base/net/database-url.ts';
-import { JOB_ID, ROW_ID } from '../../formats/row.ts';
+import { isInfluxUrl } from '../../base/net/influx-url.ts';
+import { JOB_ID, ROW_ID, TIME } from '../../formats/row.ts';
 import type { TableConfig } from '../rules.ts';
 import { effective } from '../schema/effective.ts';
 import type { ValueOf } from '../schema/key.ts';
@@ -18,16 +19,27 @@ const NAME = /^[\w-]{1,64}$/;
 const MAX_NAME_BYTES = 63;
 const POSTGRES_COLUMNS: readonly string[] = ['tableoid', 'xmin', 'cmin', 'xmax', 'cmax', 'ctid'];
 
+/** Those that can tell the rows of a rule without `set` apart. */
+const DEFAULT_COLUMNS: readonly string[] = ['topic', 'key', 'payload'];
+
+type TableBlock = ValueOf<typeof TABLE>;
+type RuleBlock = ValueOf<typeof RULE>;
+
 /** @param ownFiles the gateway's own databases */
 export function buildTables(root: CheckedRoot, ownFiles: readonly string[], sink: Sink): TableConfig[] {
   const taken = ownFiles.filter((file) => file !== '').map((file) => resolve(file));
   const tables = [...root.tables].map(([name, block]) => buildTable(name, block, taken, sink));
   for (const rule of root.rules.named.values())
     if (rule.to_table !== '' && rule.enable) checkTarget(rule, tables, sink);
+  for (const [name, block] of root.tables) {
+    const rules = [...root.rules.named.values()].filter((rule) => rule.to_table === name && rule.enable);
+    if (isInfluxUrl(block.url)) checkInflux(block, block.table ?? name, rules, sink);
+    else checkKey(block, rules, sink);
+  }
   return tables;
 }
 
-function checkTarget(rule: ValueOf<typeof RULE>, tables: readonly TableConfig[], sink: Sink): void {
+function checkTarget(rule: RuleBlock, tables: readonly TableConfig[], sink: Sink): void {
   const table = tables.find(({ name }) => name === rule.to_table);
   if (table === undefined) {
     const close = nearest(
@@ -42,7 +54,7 @@ function checkTarget(rule: ValueOf<typeof RULE>, tables: readonly TableConfig[],
       sink.refuse(rule, 'set', `the column ${column} belongs to PostgreSQL itself; choose another name`);
 }
 
-function buildTable(name: string, block: ValueOf<typeof TABLE>, taken: readonly string[], sink: Sink): TableConfig {
+function buildTable(name: string, block: TableBlock, taken: readonly string[], sink: Sink): TableConfig {
   const { ssl, ...own } = effective(TABLE, block);
   const { path, url } = own;
   const table = own.table ?? name;
@@ -53,7 +65,7 @@ function buildTable(name: string, block: ValueOf<typeof TABLE>, taken: readonly 
   else if (path === ':memory:' || path.startsWith('file:')) sink.refuse(block, 'path', 'must be the path of a file');
   else if (path !== '' && taken.includes(resolve(path)))
     sink.refuse(block, 'path', 'is a database of the gateway itself; a table needs another file');
-  const parts = url === '' ? [table] : table.split('.');
+  const parts = url === '' || isInfluxUrl(url) ? [table] : table.split('.');
   const problem = parts.length > 2 ? 'table or schema.table expected' : parts.map(nameProblem).find(Boolean);
   if (problem) sink.refuse(block, 'table', problem);
   const tls = ssl?.enable && {
@@ -67,17 +79,63 @@ function buildTable(name: string, block: ValueOf<typeof TABLE>, taken: readonly 
   return { ...own, name, table, server: databaseServerOf(url), tls: tls || null, source: sink.at(block) };
 }
 
+function checkKey(block: TableBlock, rules: readonly RuleBlock[], sink: Sink): void {
+  const key = block.key ?? [];
+  for (const problem of columnProblems(key)) sink.refuse(block, 'key', problem);
+  for (const rule of rules) {
+    const filled = [TIME, ...columnsOf(rule).map((name) => name.toLowerCase())];
+    for (const name of key.filter((one) => !filled.includes(one.toLowerCase())))
+      sink.refuse(rule, 'set', `lacks the column "${name}", which is in the key of its table`);
+  }
+}
+
+function checkInflux(block: TableBlock, measurement: string, rules: readonly RuleBlock[], sink: Sink): void {
+  const { tags } = block;
+  for (const key of ['keep', 'keep_rows'] as const)
+    if (block[key] > 0) sink.refuse(block, key, 'does not work with InfluxDB; set the retention on the server');
+  if (block.key?.length) sink.refuse(block, 'key', 'does not work with InfluxDB; its last() gives the newest value');
+  if (block.ssl?.enable && !/^https:/i.test(block.url)) sink.refuse(block, 'url', 'must begin with https:// for ssl');
+  if (tags === null)
+    sink.refuse(block, 'tags', 'is missing: name the columns that tell your devices apart, as in tags = ["device"]');
+  const filled = rules.flatMap(columnsOf);
+  for (const problem of columnProblems(tags ?? [])) sink.refuse(block, 'tags', problem);
+  for (const tag of tags ?? []) {
+    if (tag.toLowerCase() === TIME) sink.refuse(block, 'tags', 'time cannot be a tag');
+    else if (rules.length > 0 && !filled.includes(tag)) sink.refuse(block, 'tags', `no rule sets the column "${tag}"`);
+  }
+  checkInfluxName(block, 'table', measurement, sink);
+  for (const rule of rules) for (const name of columnsOf(rule)) checkInfluxName(rule, 'set', name, sink);
+}
+
+/** Some server reserves or misreads each of these. */
+function checkInfluxName(block: object, key: string, name: string, sink: Sink): void {
+  if (/^[_#]|["\\\p{Cc}]/u.test(name))
+    sink.refuse(
+      block,
+      key,
+      `${JSON.stringify(name)}: a name in InfluxDB cannot begin with _ or #, nor contain ", \\ or a line break`,
+    );
+}
+
+function columnsOf({ set }: RuleBlock): readonly string[] {
+  return set.length === 0 ? DEFAULT_COLUMNS : set.map(([name]) => name);
+}
+
 /** Refuses what a rule with `to_table` cannot do. */
-export function checkRowRule(block: ValueOf<typeof RULE>, sink: Sink): void {
+export function checkRowRule(block: RuleBlock, sink: Sink): void {
   const others = { to: block.to !== '', to_nng: block.to_nng !== '', to_webhook: block.to_webhook };
   for (const [key, isSet] of Object.entries(others))
     if (isSet) sink.refuse(block, key, 'cannot be combined with to_table; add a second rule for it');
+  for (const problem of columnProblems(block.set.map(([column]) => column))) sink.refuse(block, 'set', problem);
+}
+
+function columnProblems(columns: readonly string[]): string[] {
   const seen = new Set<string>();
-  for (const [column] of block.set) {
+  return columns.flatMap((column) => {
     const problem = columnProblem(column, seen);
-    if (problem !== null) sink.refuse(block, 'set', problem);
     seen.add(column.toLowerCase());
-  }
+    return problem ?? [];
+  });
 }
 
 function columnProblem(column: string, seen: ReadonlySet<string>): string | null {

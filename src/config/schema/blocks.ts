@@ -75,6 +75,17 @@ export function list<T>(
   };
 }
 
+/** A list that is null when it is absent, and is then not shown. */
+export function optionalList<T>(...given: Parameters<typeof list<T>>): Key<readonly T[] | null> {
+  const key: Key<readonly T[] | null> = list(...given);
+  return {
+    ...key,
+    doc: { ...key.doc, default: null },
+    missing: () => null,
+    show: (value, mask) => (value === null ? undefined : key.show(value, mask)),
+  };
+}
+
 /** Marks the keys as requiring a restart. */
 export function needRestart<F extends BlockKeys>(fields: F): F {
   const marked = Object.entries(fields).map(([name, key]) => [name, { ...key, doc: { ...key.doc, restart: true } }]);

@@ -1,16 +1,19 @@
 // The keys of tables.<name>, with type, default and description. Data for schema.ts; to add a key, add a row here, then
 // run `make docs`.
 import { databaseUrlProblem } from '../../base/net/database-url.ts';
+import { isInfluxUrl } from '../../base/net/influx-url.ts';
 import { maskUrl } from '../../base/net/url.ts';
 import { HARMLESS } from './access.ts';
-import { block, named, only, optional } from './blocks.ts';
+import { block, named, only, optional, optionalList } from './blocks.ts';
 import { duration, flag, int, masked, text } from './keys.ts';
 import { TLS_CLIENT } from './listeners.ts';
 import { QUEUE } from './queue.ts';
 import { MAX_KEEP_MS } from './record.ts';
-import { ALWAYS, is, isSet, isUnset } from './when.ts';
+import { ALWAYS, is, isSet, isUnset, where } from './when.ts';
 
 const WITH_SERVER = isSet('url');
+const WITH_INFLUX = where<string>('url', 'without a url that begins with http:// or https://', isInfluxUrl);
+const COLUMN = text({ text: 'Name of a column.' });
 const VERIFIES = is('verify_peer', true);
 
 export const TABLE = block(
@@ -27,20 +30,38 @@ export const TABLE = block(
       text({
         default: '',
         check: (url) => (url === '' ? null : databaseUrlProblem(url)),
-        text: 'A server instead of a file: postgres://user@host/database, or mysql:// for MySQL and MariaDB.',
+        text:
+          'A server instead of a file: postgres://user@host/database, mysql:// for MySQL and MariaDB, ' +
+          'or the write URL of InfluxDB, such as http://host:8086/write?db=plant.',
         when: ALWAYS,
       }),
     ),
     table: text({
       default: null,
-      text: 'Name of the table; on a server also schema.table. Absent = the name of this block.',
+      text:
+        'Name of the table; on an SQL server also schema.table, and in InfluxDB the measurement. ' +
+        'Absent = the name of this block.',
       example: 'readings',
       when: ALWAYS,
+    }),
+    key: optionalList(COLUMN, {
+      single: true,
+      text:
+        'Columns that identify a row. The table then keeps only the newest row for each key. ' +
+        'Absent = it keeps every row.',
+      example: ['device'],
+      when: ALWAYS,
+    }),
+    tags: optionalList(COLUMN, {
+      single: true,
+      text: 'Columns that become tags in InfluxDB; all others become fields. Required there, even if it is empty.',
+      example: ['device'],
+      when: WITH_INFLUX,
     }),
     password: text({
       default: null,
       secret: true,
-      text: 'Password for url.',
+      text: 'Password for url. For InfluxDB without a user, the token.',
       example: 'change-me',
       when: [WITH_SERVER, isUnset('password_file')],
     }),

@@ -6,12 +6,14 @@ import { until } from '../../harness/wait.ts';
 import { numbers, readings, tableConf } from './bench.ts';
 import { examine, serverContract, tableContract, tableRig } from './contract.ts';
 import { mariadb } from './databases.ts';
+import { keyContract } from './keys.ts';
 import { retentionContract } from './retention.ts';
 
 describe.skipIf(!hasMariadb)('a table (needs mariadb)', () => {
   const rig = tableRig(mariadb);
   tableContract(rig);
   retentionContract(rig);
+  keyContract(rig);
 
   it('gets no row twice from a refused batch, even if its engine cannot roll back', async () => {
     await rig.db.sql('CREATE TABLE old (n INTEGER CHECK (n <> 7)) ENGINE = MyISAM');
@@ -53,6 +55,20 @@ describe.skipIf(!hasMariadb)('a table (needs mariadb)', () => {
     await bench.use(conf);
     await bench.send('front', readings(0, 3));
     expect(await rig.written('front', 'n')).toEqual([0, 1, 2]);
+  });
+
+  it('lets no device replace the row of another, although its own collation or index would', async () => {
+    const { bench, db } = rig;
+    await db.sql('CREATE TABLE folded (d VARCHAR(20) PRIMARY KEY, n INTEGER, tag INTEGER UNIQUE)');
+    await rig.use('folded', 'd = "payload.d", n = "payload.n", tag = "payload.tag"', 'key = d');
+    await bench.send('folded', [
+      '{"d":"a","n":1,"tag":7}',
+      '{"d":"A","n":2}',
+      '{"d":"b","n":3,"tag":7}',
+      '{"d":"c","n":4}',
+    ]);
+    expect(await rig.written('folded', 'n')).toEqual([1, 4]);
+    expect(await bench.reasons('folded')).toEqual(Array(2).fill(expect.stringContaining('another key')));
   });
 
   /** Lets a table with `ssl` fail three times, and returns how many handshakes the server saw broken off. */

@@ -5,6 +5,7 @@ import { until } from '../../harness/wait.ts';
 import { numbers, readings, tableConf } from './bench.ts';
 import { examine, serverContract, tableContract, tableRig } from './contract.ts';
 import { postgres } from './databases.ts';
+import { keyContract } from './keys.ts';
 import { CommitRelay } from './relay.ts';
 import { retentionContract } from './retention.ts';
 
@@ -12,6 +13,7 @@ describe.skipIf(noPostgres() !== null)('a table (needs postgresql)', () => {
   const rig = tableRig(postgres);
   tableContract(rig);
   retentionContract(rig);
+  keyContract(rig);
 
   it('is written once, and trimmed, if it is partitioned and in a schema', async () => {
     const { bench, db } = rig;

@@ -12,11 +12,13 @@ import { until } from '../../harness/wait.ts';
 import { numbers, readings, tableBench, tableConf } from './bench.ts';
 import { examine, tableContract, tableRig } from './contract.ts';
 import { sqlite } from './databases.ts';
+import { keyContract } from './keys.ts';
 import { retentionContract } from './retention.ts';
 
 const rig = tableRig(sqlite);
 tableContract(rig);
 retentionContract(rig, false);
+keyContract(rig, false);
 
 function read(file: string, sql: string): unknown[] {
   const db = openDatabase(file);
@@ -61,11 +63,12 @@ it('looks for repeats only within the times of a batch, if its key begins with t
     jobIds: ['a', 'b'],
     timesMs,
     shownMs: [5000, timesMs[1]],
+    nowMs: Date.now(),
     mayWait: true,
   };
   for (const given of [{ ...batch, timesMs: batch.shownMs }, batch]) {
     asked.length = 0;
-    await new TableWriter(table, { keepRows: 0, keepMs: 0 }, Date.now).write(given);
+    await new TableWriter(table, { key: null, keepRows: 0, keepMs: 0 }, Date.now).write(given);
   }
   expect(asked).toEqual([
     ['>= 1970-01-01T00:00:04.000Z', '<= 1970-01-01T00:00:06.000Z'],
@@ -78,9 +81,9 @@ it('deletes as soon as a full disk has room again', async () => {
   const { db } = rig;
   await db.sql("CREATE TABLE crammed (time TEXT, n); INSERT INTO crammed VALUES ('2024-01-01T00:00:00.000Z', 1)");
   const file = new SqliteFile((db as Awaited<ReturnType<typeof sqlite>>).file);
-  const writer = new TableWriter(new SqliteTable(file, 'crammed'), { keepRows: 0, keepMs: 1000 }, Date.now);
+  const writer = new TableWriter(new SqliteTable(file, 'crammed'), { key: null, keepRows: 0, keepMs: 1000 }, Date.now);
   const write = () =>
-    writer.write({ rows: ['{"n":2}'], jobIds: [null], timesMs: [Date.now()], shownMs: [0], mayWait: false });
+    writer.write({ rows: ['{"n":2}'], jobIds: [null], timesMs: [Date.now()], shownMs: [0], nowMs: 0, mayWait: false });
   file.use((open) => open.exec('PRAGMA query_only = 1'));
   const trim = (limit: AgeLimit | null) => writer.trim({ limit, filled: [] });
   const mark = { serial: '1', row: '2024-01-01T00:00:00.000Z' };

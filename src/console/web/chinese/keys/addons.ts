@@ -57,11 +57,15 @@ export const ADDON_KEYS: Readonly<Record<string, string>> = {
   'Maximum number of sites; reports of further ones are ignored.': '站点数量上限；超出部分的报告将被忽略。',
   'SQLite file. It is created with its folder, and several tables may share it.':
     'SQLite 文件。它连同所在文件夹一起创建，可由多个表共用。',
-  'A server instead of a file: postgres://user@host/database, or mysql:// for MySQL and MariaDB.':
-    '用服务器代替文件：postgres://user@host/database；MySQL 和 MariaDB 用 mysql://。',
-  'Name of the table; on a server also schema.table. Absent = the name of this block.':
-    '表的名称；在服务器上也可写作 schema.table。未设置 = 本配置块的名称。',
-  'Password for url.': 'url 的密码。',
+  'A server instead of a file: postgres://user@host/database, mysql:// for MySQL and MariaDB, or the write URL of InfluxDB, such as http://host:8086/write?db=plant.':
+    '用服务器代替文件：postgres://user@host/database；MySQL 和 MariaDB 用 mysql://；InfluxDB 用它的写入 URL，例如 http://host:8086/write?db=plant。',
+  'Name of the table; on an SQL server also schema.table, and in InfluxDB the measurement. Absent = the name of this block.':
+    '表的名称；在 SQL 服务器上也可写作 schema.table，在 InfluxDB 中即 measurement。未设置 = 本配置块的名称。',
+  'Columns that identify a row. The table then keeps only the newest row for each key. Absent = it keeps every row.':
+    '用于标识一行的列。设置后，表中每个键只保留最新的一行。未设置 = 保留所有行。',
+  'Columns that become tags in InfluxDB; all others become fields. Required there, even if it is empty.':
+    '在 InfluxDB 中作为 tag 的列；其余各列作为 field。使用 InfluxDB 时必须设置，可以为空列表。',
+  'Password for url. For InfluxDB without a user, the token.': 'url 的密码。对于不带用户名的 InfluxDB，即令牌。',
   'File with that password; read for each connection.': '存放该密码的文件；每次连接时读取。',
   'Whether TLS is required.': '是否必须使用 TLS。',
   'The rows of this time share one commit.': '这段时间内的行共用一次提交。',

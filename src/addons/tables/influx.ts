@@ -1,0 +1,185 @@
+// A table in InfluxDB, or in another server that takes its line protocol: one POST for each batch. A point overwrites
+// itself, so after any doubt the whole batch is sent again.
+//
+// A 400 may mean one bad point, or a mistake that every point shares, and no server says reliably which. So this writer
+// blames no row for it. It reports a *rejection*, and the dispatcher halves the batch and looks for a witness.
+// Source: https://docs.influxdata.com/influxdb/v2/write-data/troubleshoot/.
+import type { Clock } from '../../base/clock.ts';
+import { remember } from '../../base/collections/bounded.ts';
+import { errorText } from '../../base/errors.ts';
+import { credentialsOf } from '../../base/net/url.ts';
+import { readRegularFile } from '../../base/system/regular-file.ts';
+import { cutText } from '../../base/text/cut.ts';
+import { isRecord, parseJson } from '../../base/text/json.ts';
+import { decodeSecret } from '../../base/text/user-text.ts';
+import type { TableConfig } from '../../config/config.ts';
+import { HttpClient, type HttpResult } from '../../outbound/http.ts';
+import { retryAfterMs } from '../../outbound/retry.ts';
+import type { ParsedRow } from './binder.ts';
+import { SERVER_LIMITS, type ServerSettings } from './database.ts';
+import { LineEncoder } from './line-protocol.ts';
+import { Notices } from './notices.ts';
+import { NOTHING_DONE, parseBatch, type RowBatch, type RowWriter, unavailable, type WriteOutcome } from './writer.ts';
+
+export type InfluxSettings = ServerSettings & Pick<TableConfig, 'tags'>;
+
+/** As InfluxDB advises. Version 3 answers only once a second, however few they are. */
+const BATCH_POINTS = 5000;
+const BAD_REQUEST = 400;
+const NO_CONTENT = 204;
+/** With these, the server objects to the body: to a line, to its size, or to a type. */
+const REJECTIONS: readonly unknown[] = [BAD_REQUEST, 413, 422];
+/** Only a hint: in these words, the versions of InfluxDB say that a 400 is about a point. */
+const ABOUT_POINTS = /partial write|pars(?:e|ing)|line protocol|conflict/i;
+/** Bytes a millisecond. A large row on a slow line must not pass for a server that hangs. */
+const SLOW_LINE = 32;
+/** An answer may quote a whole line, with the reason behind it. */
+const ANSWER_CHARACTERS = 240;
+
+export class InfluxWriter implements RowWriter {
+  readonly batchRows = BATCH_POINTS;
+  private readonly settings: InfluxSettings;
+  private readonly clock: Clock;
+  private readonly notices = new Notices();
+  private readonly encoder: LineEncoder;
+  private client: { readonly http: HttpClient; readonly authorization: string | null } | null = null;
+  /** By job id, the times of the points that the server may have. Setting the clock must not move their repeats. */
+  private readonly sentMs = new Map<string, number>();
+
+  constructor(settings: InfluxSettings, clock: Clock) {
+    this.settings = settings;
+    this.clock = clock;
+    const rounded = (column: string): void => this.notices.once('TAB-ROUNDED', { column });
+    this.encoder = new LineEncoder(settings.table, settings.tags ?? [], rounded);
+  }
+
+  async write(batch: RowBatch): Promise<WriteOutcome> {
+    try {
+      const outcome = batch.rows.length === 0 ? await this.connect() : await this.writeRows(batch);
+      return { ...outcome, notices: this.notices.take() };
+    } catch (error) {
+      return unavailable(errorText(error));
+    }
+  }
+
+  /**
+   * Tests the login and the database with an empty write, and throws if that fails.
+   * Returns the answer if it proves neither: from version 2 on, an empty write may itself be an error.
+   */
+  async examine(): Promise<string | null> {
+    const result = await this.post('');
+    if (isAccepted(result)) return null;
+    if (result.status === BAD_REQUEST) return this.reasonOf(result);
+    throw new Error(this.reasonOf(result));
+  }
+
+  /** The server deletes old points itself. */
+  async trim(): Promise<WriteOutcome> {
+    return NOTHING_DONE;
+  }
+
+  async forecast(): Promise<WriteOutcome> {
+    return NOTHING_DONE;
+  }
+
+  async close(): Promise<void> {
+    this.client?.http.close();
+  }
+
+  private async connect(): Promise<WriteOutcome> {
+    const result = await this.post('');
+    return isAccepted(result) || result.status === BAD_REQUEST ? NOTHING_DONE : this.failureOf(result);
+  }
+
+  private async writeRows(batch: RowBatch): Promise<WriteOutcome> {
+    const { sentMs } = this;
+    const { rows, refused } = parseBatch(batch);
+    const skipped = new Set<number>();
+    const lines: string[] = [];
+    for (const [i, row] of rows.entries()) {
+      try {
+        const line = row && this.encoder.lineOf(this.asFirstSent(row));
+        if (line !== null) lines.push(line);
+        else if (row !== null) skipped.add(i);
+      } catch (error) {
+        refused.set(i, errorText(error));
+      }
+    }
+    const result = lines.length === 0 ? null : await this.post(`${lines.join('\n')}\n`);
+    if (result === null || isAccepted(result)) {
+      if (sentMs.size > 0) for (const jobId of batch.jobIds) sentMs.delete(jobId ?? '');
+      if (skipped.size > 0) this.notices.once('TAB-EMPTY', {});
+      return { ...NOTHING_DONE, settled: rows.length, refused, skipped };
+    }
+    for (const row of mayHaveWritten(result) ? rows : [])
+      if (row?.jobId && !sentMs.has(row.jobId)) remember(sentMs, row.jobId, row.timeMs, 2 * BATCH_POINTS);
+    return this.failureOf(result);
+  }
+
+  private asFirstSent(row: ParsedRow): ParsedRow {
+    const timeMs = this.sentMs.size === 0 ? undefined : this.sentMs.get(row.jobId ?? '');
+    return timeMs === undefined ? row : { ...row, timeMs };
+  }
+
+  private failureOf(result: HttpResult): WriteOutcome {
+    const failure = unavailable(this.reasonOf(result));
+    const askedMs = retryAfterMs(result, this.clock.now());
+    if (askedMs > 0 || !REJECTIONS.includes(result.status)) return { ...failure, askedMs };
+    const certain = result.status !== BAD_REQUEST || ABOUT_POINTS.test(result.body.toString());
+    return { ...failure, rejection: { certain } };
+  }
+
+  private reasonOf({ why, body }: HttpResult): string {
+    const { host } = new URL(this.settings.url);
+    const answer = answerIn(body);
+    return `${why.includes(host) ? '' : `${host}: `}${why}${answer && `: ${answer}`}`;
+  }
+
+  /** Throws if the password cannot be read. */
+  private post(lines: string): Promise<HttpResult> {
+    const body = Buffer.from(lines);
+    const { connectMs, answerMs } = SERVER_LIMITS;
+    const timeoutMs = answerMs + body.length / SLOW_LINE;
+    return this.http().send({ method: 'POST', body, timeoutMs, connectTimeoutMs: connectMs, idempotent: true });
+  }
+
+  /** A new client whenever the password in the file has changed. */
+  private http(): HttpClient {
+    const { url, tls } = this.settings;
+    const authorization = authorizationOf(this.settings);
+    if (this.client?.authorization === authorization) return this.client.http;
+    this.client?.http.close();
+    const headers: [string, string][] = [['content-type', 'text/plain; charset=utf-8']];
+    if (authorization !== null) headers.push(['authorization', authorization]);
+    this.client = { http: new HttpClient({ url, tls, headers }, this.clock), authorization };
+    return this.client.http;
+  }
+}
+
+/** Basic with a user. A password alone is a token. */
+function authorizationOf({ url, password, passwordFile }: InfluxSettings): string | null {
+  const [user, written] = credentialsOf(new URL(url)) ?? ['', ''];
+  const secret = passwordFile === null ? written || (password ?? '') : decodeSecret(readRegularFile(passwordFile));
+  if (user !== '') return `Basic ${Buffer.from(`${user}:${secret}`).toString('base64')}`;
+  return secret === '' ? null : `Token ${secret}`;
+}
+
+/** A page with status 200 comes from something else, such as a login portal. */
+function isAccepted({ status, body }: HttpResult): boolean {
+  return status === NO_CONTENT || (status === 200 && body.length === 0);
+}
+
+function mayHaveWritten({ status, failure }: HttpResult): boolean {
+  return status === null ? failure === 'cut' : status >= 500 || REJECTIONS.includes(status);
+}
+
+/** The server's own words, on one line. Versions 1 and 3 put them into `error`, and 2 into `message`. */
+function answerIn(body: Buffer): string {
+  const json = parseJson(body.toString());
+  const words = isRecord(json) && json.data === undefined ? (json.error ?? json.message) : null;
+  const text = (typeof words === 'string' ? words : body.toString()).replace(/\s+/g, ' ').trim();
+  const half = ANSWER_CHARACTERS / 2;
+  return text.length <= ANSWER_CHARACTERS
+    ? text
+    : `${cutText(text, half)} ${text.slice(-half).replace(/^\p{Cs}/u, '')}`;
+}

@@ -1,0 +1,20 @@
+// The URL to which a table posts InfluxDB's line protocol. Pure. Errors never quote it, since it may hold a password.
+
+/** As the versions of InfluxDB spell it. */
+const NANOSECONDS: readonly string[] = ['n', 'ns', 'nanosecond'];
+
+export function isInfluxUrl(url: string): boolean {
+  return /^https?:\/\//i.test(url);
+}
+
+/** The URL, or what is wrong with it. */
+export function parseInfluxUrl(text: string): URL | string {
+  if (!URL.canParse(text)) return 'is not a valid URL; special characters in a password need %-escapes';
+  const url = new URL(text);
+  const { searchParams } = url;
+  if (!searchParams.get('db') && !searchParams.get('bucket'))
+    return 'the whole write URL expected, which ends in /write?db=NAME or /api/v2/write?org=NAME&bucket=NAME';
+  if (searchParams.getAll('precision').some((unit) => !NANOSECONDS.includes(unit)))
+    return 'the gateway sends nanoseconds; remove precision';
+  return url;
+}

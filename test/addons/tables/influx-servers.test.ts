@@ -1,0 +1,246 @@
+// Tables in a real InfluxDB 1 and a real VictoriaMetrics, judged by what their queries return.
+import { setTimeout as pause } from 'node:timers/promises';
+import { connect } from 'mqtt';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { Authority } from '../../harness/certificates.ts';
+import { hasInflux, hasVictoria, TestInflux, TestVictoria } from '../../harness/influx.ts';
+import { gatewayProgram, KillGateway } from '../../harness/kill-gateway.ts';
+import { freePort } from '../../harness/port.ts';
+import { Random } from '../../harness/random.ts';
+import { rounds } from '../../harness/rounds.ts';
+import { until } from '../../harness/wait.ts';
+import { numbers, readings, type TableBench, tableBench, tableConf } from './bench.ts';
+import { examine } from './contract.ts';
+import { InfluxStandIn, TOKEN } from './influx-stand-in.ts';
+
+const SPECIAL = ['a', ' ', ',', '=', '"', '\\', '\n', '\r', '#', '\t', '温', 'n'];
+/** Every text of up to three of these, and some that try to be lines of their own. */
+const TEXTS = [
+  ...SPECIAL.flatMap((a) => ['', ...SPECIAL].flatMap((b) => (b === '' ? [a] : ['', ...SPECIAL].map((c) => a + b + c)))),
+  'x n=1\nevil n=2',
+  'x\\,evil=1',
+  'x",evil="1',
+];
+const asField = (text: string): string => text.replaceAll('\n', '\\n').replaceAll('\r', '\\r');
+const asTag = (text: string): string => asField(text).replace(/\\(?=[, =]|$)/g, '＼');
+const byNumber = (a: number, b: number): number => a - b;
+
+let bench: TableBench;
+beforeAll(async () => {
+  bench = await tableBench();
+});
+afterAll(() => bench.stop());
+
+async function send(table: string, rows: readonly object[]): Promise<void> {
+  await bench.send(
+    table,
+    rows.map((row) => JSON.stringify(row)),
+  );
+  await bench.drained(table);
+}
+
+describe.skipIf(!hasInflux)('a table (needs influxd)', () => {
+  let influx: TestInflux;
+  beforeAll(async () => {
+    influx = await TestInflux.start();
+  });
+  afterAll(() => influx?.stop());
+  const use = (table: string, set?: string, keys = 'tags = []') =>
+    bench.use(tableConf(table, `url = "${influx.url}", ${keys}`, set));
+  const stored = async (table: string): Promise<number[]> =>
+    (await influx.query(`SELECT n FROM ${table}`)).map(({ n }) => Number(n));
+
+  it.each(['', ', time = now'])('gives each reading of a burst its own point, in order%s', async (time) => {
+    const table = `burst${time.length}`;
+    await use(table, `n = "payload.n"${time}`);
+    for (let n = 0; n < 6000; n += 1000) await bench.send(table, readings(n, n + 1000), 0);
+    await bench.drained(table);
+    expect(await stored(table)).toEqual(numbers(0, 6000));
+    const [{ time: first }] = await influx.query(`SELECT n FROM ${table} LIMIT 1`);
+    expect(Math.abs(Date.parse(String(first)) - Date.now())).toBeLessThan(60_000);
+  });
+
+  it('keeps any text in tags, fields and names as text', async () => {
+    const name = 'a b,c=d.温';
+    await use(
+      'texts',
+      `n = "payload.n", "t ${name}" = "payload.s", "f ${name}" = "string(payload.s)"`,
+      `tags = ["t ${name}"], table = "${name}"`,
+    );
+    const before = await influx.query('SHOW MEASUREMENTS');
+    await send(
+      'texts',
+      TEXTS.map((s, n) => ({ n, s })),
+    );
+    const points = await influx.query(`SELECT * FROM "${name}"`);
+    expect(await bench.reasons('texts')).toEqual([]);
+    expect(points.map(({ time: _, ...point }) => point)).toEqual(
+      TEXTS.map((s, n) => ({ n, [`t ${name}`]: asTag(s), [`f ${name}`]: asField(s) })),
+    );
+    expect(await influx.query('SHOW MEASUREMENTS')).toHaveLength(before.length + 1);
+  });
+
+  it('writes numbers as floats, leaves out what is missing, and refuses only the point of another type', async () => {
+    await use('typed', 'd = "payload.d", v = "payload.v", o = "payload.o"', 'tags = d');
+    const values = ['unavailable', 21, 20.5, 'open', 1e21, null, -1e-7, true];
+    await send('typed', [...values.map((v) => ({ d: 7, v })), { d: '', o: { a: [1] } }]);
+    await bench.send('typed', ['{"v":18446744073709551615}']);
+    await bench.drained('typed');
+    expect((await influx.query('SELECT d, v, o FROM typed')).map(({ d, v, o }) => [d, v ?? o])).toEqual([
+      ...[21, 20.5, 1e21, -1e-7].map((v) => ['7', v]),
+      [null, '{"a":[1]}'],
+      [null, 2 ** 64],
+    ]);
+    expect(await bench.reasons('typed')).toEqual(Array(2).fill(expect.stringContaining('field type conflict')));
+    expect([bench.total('skipped', 'typed'), bench.logged('TAB-ROUNDED', 'typed').length]).toEqual([2, 1]);
+  });
+
+  it('writes the time of a rule exactly, and refuses one that is none', async () => {
+    await use('timed', 'n = "payload.n", time = "payload.t"');
+    const times = [
+      '1969-12-31T23:59:59.5Z',
+      0,
+      1_700_000_000,
+      1_700_000_000_123,
+      '2024-01-01T01:00:00.123456789+01:00',
+    ];
+    await send(
+      'timed',
+      [...times, 'soon', '2300-01-01T00:00Z', null].map((t, n) => ({ n, t })),
+    );
+    expect((await influx.query('SELECT n FROM timed')).map(({ time }) => time)).toEqual([
+      ...['1969-12-31T23:59:59.5Z', '1970-01-01T00:00:00Z', '2023-11-14T22:13:20Z', '2023-11-14T22:13:20.123Z'],
+      ...['2024-01-01T00:00:00.123456789Z', expect.stringMatching(`^${new Date().getUTCFullYear()}`)],
+    ]);
+    expect((await bench.reasons('timed')).join()).toMatch(/^soon is no time.*not within the years/);
+  });
+
+  it('keeps a backlog of which every point has the wrong type, until the server is mended', async () => {
+    const admin = influx.url.replace('writer:s3cret@', '').concat('&u=writer&p=s3cret');
+    await fetch(admin, { method: 'POST', body: 'taken n=1i' });
+    await influx.crash();
+    await use('taken');
+    await bench.send('taken', readings(0, 500));
+    await influx.up();
+    await until(() => bench.problemOf('taken')?.includes('conflict'));
+    await influx.query('DROP MEASUREMENT taken');
+    await bench.drained('taken');
+    expect([await stored('taken'), await bench.reasons('taken')]).toEqual([numbers(0, 500), []]);
+  });
+
+  it('lets doctor find a wrong login, a missing right and a missing database, without writing', async () => {
+    await influx.query('CREATE DATABASE other');
+    const verdict = async (url: string, more = '') =>
+      (await examine(tableConf('seen', `url = "${url}", tags = [], ${more}`)))[0];
+    expect(await verdict(influx.url.replace(':s3cret', ''), 'password = s3cret')).toMatchObject({ state: 'ok' });
+    const faults = [
+      influx.url.replace('s3cret', 's3cre'),
+      influx.url.replace('plant', 'other'),
+      influx.url.replace('plant', 'typo'),
+    ];
+    const found = await Promise.all(faults.map((url) => verdict(url)));
+    expect(found.map(({ state, text }) => `${state} ${/status (\d+)/.exec(text)?.[1]}`)).toEqual([
+      'fail 401',
+      'fail 403',
+      'fail 404',
+    ]);
+    expect(JSON.stringify(found)).not.toContain('s3cre');
+    expect(await stored('seen')).toEqual([]);
+  });
+
+  it('has one point for each reading at QoS 2, through kills of both, stops and reloads', async () => {
+    const [program, port, random] = [
+      await gatewayProgram(),
+      await freePort(),
+      new Random(Number(process.env.SEED ?? 1)),
+    ];
+    const conf = (intervalMs: number): string => `listeners.tcp.bind = "127.0.0.1:${port}"
+      persistence.path = "{dir}/t.db"
+      ${tableConf('killed', `url = "${influx.url}", tags = [], commit_interval = ${intervalMs}ms`)}`;
+    const gateway = new KillGateway(program, conf(20));
+    await gateway.start();
+    const device = connect({ port, host: '127.0.0.1', clientId: 'device', clean: false, reconnectPeriod: 20 });
+    device.on('error', () => {});
+    let [sent, open] = [0, 0];
+    const timer = setInterval(() => {
+      for (; device.connected && open < 20; open++)
+        device.publish('killed', `{"n":${sent++}}`, { qos: 2 }, () => open--);
+    }, 5);
+    onTestFinished(async () => {
+      clearInterval(timer);
+      device.end(true);
+      await gateway.remove();
+      program.remove();
+    });
+    const kill = () => gateway.kill().then(() => gateway.start());
+    const faults = [
+      kill,
+      () =>
+        influx
+          .crash()
+          .then(kill)
+          .then(() => influx.up()),
+      kill,
+      () => gateway.reload(conf(random.below(100))),
+      () => gateway.stop().then(() => gateway.start()),
+    ];
+    for (let i = 0; i < rounds(6, 40); i++) {
+      const before = sent;
+      await until(() => sent > before + 20);
+      await pause(random.below(400));
+      await faults[i % faults.length]();
+    }
+    clearInterval(timer);
+    await until(async () => open === 0 && (await stored('killed')).includes(sent - 1));
+    expect((await stored('killed')).sort(byNumber)).toEqual(numbers(0, sent));
+  }, 300_000);
+});
+
+describe.skipIf(!hasVictoria)('a table (needs victoria-metrics)', () => {
+  it('gets every sample through an outage, under its own name and tag', async () => {
+    const victoria = await TestVictoria.start();
+    onTestFinished(() => victoria.stop());
+    const set = 'n = "payload.n", "t ,=" = "payload.s", s = "string(payload.s)"';
+    const conf = tableConf('vm', `url = "${victoria.origin}/write?db=plant", tags = ["t ,="], table = "a b,c"`, set);
+    expect(await examine(conf)).toMatchObject([{ state: 'ok' }]);
+    await victoria.crash();
+    await bench.use(conf);
+    await bench.send(
+      'vm',
+      TEXTS.map((s, n) => JSON.stringify({ n, s })),
+    );
+    await until(() => bench.problemOf('vm'));
+    await victoria.up();
+    await bench.drained('vm');
+    const tags = new Map<number, string>();
+    await until(
+      async () => {
+        for (const { metric, values } of await victoria.allSeries()) {
+          expect([Object.keys(metric).sort(), metric.__name__]).toEqual([
+            ['__name__', 'db', 't ,='],
+            expect.stringMatching(/^a b,c_[ns]$/),
+          ]);
+          for (const n of metric.__name__.endsWith('n') ? values : []) tags.set(n, metric['t ,=']);
+        }
+        return tags.size === TEXTS.length;
+      },
+      () => `all samples are there; missing: ${JSON.stringify(TEXTS.filter((_, n) => !tags.has(n)))}`,
+    );
+    // Unlike InfluxDB, it reads two backslashes as one.
+    expect(TEXTS.map((_, n) => tags.get(n))).toEqual(TEXTS.map((s) => asTag(s).replaceAll('\\\\', '\\')));
+  });
+});
+
+it('verifies an https server before it sends the token (needs openssl)', async () => {
+  const authority = new Authority();
+  const server = await InfluxStandIn.start(2, authority.issue({ name: 'db', alt: ['IP:127.0.0.1'] }));
+  onTestFinished(() => server.close());
+  const keys = `url = "${server.url}", tags = [], password = "${TOKEN}"`;
+  await bench.use(tableConf('secured', keys));
+  await bench.send('secured', readings(0, 3));
+  await until(() => bench.problemOf('secured'));
+  expect(server.requests).toEqual([]);
+  await bench.use(tableConf('secured', `${keys}, ssl.cacertfile = "${authority.ca}"`));
+  await bench.drained('secured');
+  expect(server.numbers).toEqual([0, 1, 2]);
+});

@@ -1,0 +1,153 @@
+// What a table with a `key` promises in every kind of database.
+import { expect, it } from 'vitest';
+import { Random } from '../../harness/random.ts';
+import { until } from '../../harness/wait.ts';
+import { numbers, tableConf } from './bench.ts';
+import { examine, type TableRig } from './contract.ts';
+
+const SET = 'd = "payload.d", a = "payload.a", b = "payload.b", time = "payload.t"';
+const PAST_MS = Date.UTC(2024, 0, 1);
+const FUTURE_MS = Date.UTC(2090, 0, 1);
+
+interface Reading {
+  readonly d?: string | number;
+  readonly a?: unknown;
+  readonly b?: number;
+  readonly t?: number;
+}
+
+export function keyContract(rig: TableRig, isServer = true): void {
+  async function send(table: string, readings: readonly Reading[]): Promise<void> {
+    await rig.bench.send(
+      table,
+      readings.map((one) => JSON.stringify(one)),
+    );
+    await rig.bench.drained(table);
+  }
+  const rowsOf = async (table: string, columns = 'd, a, b') =>
+    (await rig.db.sql(`SELECT ${columns} FROM ${table}`)).sort();
+
+  it('keeps the newest row of each key, and tells keys apart exactly', async () => {
+    const keys = ['a', 'A', 'a ', 'ä', '', 'unknown', "it's \\", 7];
+    await rig.use('newest', 'd = "payload.d", a = "payload.a"', 'key = [d]');
+    await send(
+      'newest',
+      numbers(0, 300).flatMap((a) => keys.map((d) => ({ d, a }))),
+    );
+    expect(await rowsOf('newest', 'd, a')).toEqual(keys.map((d) => [String(d), '299']).sort());
+    expect(rig.bench.messages.filter(({ level, fields }) => level === 'warn' && fields?.table === 'newest')).toEqual(
+      [],
+    );
+    await expect(rig.db.sql('SELECT job_id FROM newest')).rejects.toThrow();
+  });
+
+  it('gives the same rows however the readings fall into batches, with old and future times and NULLs', async () => {
+    const random = new Random(Number(process.env.SEED ?? 1));
+    const wanted = new Map<string, Reading>();
+    await rig.use('raced', SET, 'key = [d]');
+    await send('raced', [{ d: 'first', a: 0, b: 0 }]);
+    for (let n = 0, round = 0; round < 25; round++) {
+      const readings = numbers(0, 1 + random.below(60)).map(() => ({
+        d: `d${(round >> 1) + random.below(5)}`,
+        ...random.pick([{ a: n++ }, { b: n++ }, { a: n++, b: n++ }, {}]),
+        t: (random.below(8) === 0 ? FUTURE_MS : PAST_MS) + 1000 * random.below(6),
+      }));
+      for (const one of readings) {
+        const { t = 0, ...stored } = wanted.get(one.d) ?? {};
+        if (t <= one.t || t >= FUTURE_MS) wanted.set(one.d, { ...stored, ...one });
+      }
+      await send('raced', readings);
+      const texts = [...wanted.values()].map(({ d, a, b }) => [d, a, b].map((one) => one?.toString() ?? null));
+      expect(await rowsOf('raced')).toEqual([...texts, ['first', '0', '0']].sort());
+    }
+  });
+
+  it('lets two rules fill one row of a key of two columns, and leaves the defaults of others alone', async () => {
+    const { bench, db } = rig;
+    await db.sql(
+      `CREATE TABLE joined (Site VARCHAR(9), d INTEGER,
+      a INTEGER DEFAULT 5, b INTEGER DEFAULT 6, UNIQUE (d, Site))`,
+    );
+    const own = `site = "'x'", d = "payload.d"`;
+    await bench.use(`${tableConf('joined', `${db.keys()}, key = [site, d]`, `${own}, a = "payload.a"`)}
+      rules.other { from = joined, where = "has(payload.b)", to_table = joined, set { ${own}, b = "payload.b" } }`);
+    await send('joined', [
+      { d: 1, a: 1 },
+      { d: 2, a: 2 },
+      { d: 1, b: 3 },
+      { d: 1, a: 'unavailable' },
+    ]);
+    expect(await rowsOf('joined')).toEqual([
+      ['1', '1', '3'],
+      ['2', '2', '6'],
+    ]);
+  });
+
+  it('makes dead letters of a NULL in the key and of a bad value, which cost no other row', async () => {
+    await rig.use('keyless', SET, 'key = d');
+    await send('keyless', [
+      { d: 'x', a: 1, b: 1 },
+      { a: 2 },
+      { d: 'x', a: 3 },
+      { d: 'x', a: 'open', b: 4 },
+      { d: 'y', b: 5 },
+    ]);
+    expect(await rowsOf('keyless')).toEqual([
+      ['x', '3', '1'],
+      ['y', null, '5'],
+    ]);
+    expect((await rig.bench.reasons('keyless')).join()).toMatch(/"d" of the key is NULL,.*takes numbers$/);
+  });
+
+  it('knows a future time in a column of seconds too, and takes an integer as its key', async () => {
+    await rig.db.sql('CREATE TABLE counted (d INTEGER PRIMARY KEY, a INTEGER, b INTEGER, "time" BIGINT)');
+    await rig.use('counted', SET, 'key = d');
+    for (const [a, ms] of [FUTURE_MS, PAST_MS, PAST_MS - 1000].entries())
+      await send('counted', [{ d: 1, a, t: ms / 1000 }]);
+    expect(await rowsOf('counted', 'a')).toEqual([['1']]);
+  });
+
+  it('pauses for a table without the index, and goes on after the SQL that it shows', async () => {
+    const { bench, db } = rig;
+    await rig.use('unkeyed', SET);
+    await send('unkeyed', [{ d: 'x', a: 1, b: 1 }]);
+    await rig.use('unkeyed', SET, 'key = d');
+    await bench.send('unkeyed', ['{"d":"x","a":2}', '{"d":"X","a":3}']);
+    const [, sql] = await until(() => /and run: (.*)/.exec(bench.problemOf('unkeyed') ?? ''));
+    if (isServer)
+      expect(await examine(tableConf('unkeyed', `${db.keys()}, key = d`, SET))).toMatchObject([
+        { state: 'fail', text: expect.stringContaining(sql) },
+      ]);
+    await db.sql(sql);
+    await bench.drained('unkeyed');
+    expect(await rowsOf('unkeyed')).toEqual([
+      ['X', '3', null],
+      ['x', '2', '1'],
+    ]);
+  });
+
+  it('removes a device that has gone, and not the first one, which still speaks', async () => {
+    await rig.use('gone', SET, 'key = d, keep = 1500ms');
+    await send('gone', [
+      { d: 'alive', a: 0, b: 0 },
+      { d: 'gone', a: 0 },
+    ]);
+    await until(async () => {
+      await send('gone', [{ d: 'alive', a: 1 }]);
+      return (await rowsOf('gone')).length === 1;
+    });
+    expect(await rowsOf('gone')).toEqual([['alive', '1', '0']]);
+  });
+
+  if (isServer)
+    it('fails doctor for a user who may not update', async () => {
+      const { db } = rig;
+      const url = await db.server?.addUser('appender', 'pw');
+      const conf = tableConf('appended', `url = "${url}", password = pw, key = n`);
+      await db.sql('CREATE TABLE appended (n INTEGER PRIMARY KEY)');
+      await db.sql('GRANT INSERT, SELECT ON appended TO appender');
+      expect(await examine(conf)).toMatchObject([{ state: 'fail', text: expect.stringContaining('replaced') }]);
+      await db.sql('GRANT UPDATE ON appended TO appender');
+      expect(await examine(conf)).toMatchObject([{ state: 'ok' }]);
+    });
+}
