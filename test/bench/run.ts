@@ -15,6 +15,7 @@ import { programPath } from '../harness/mosquitto.ts';
 import { cameraLines } from './camera.ts';
 import { crowdLines } from './crowds.ts';
 import { byCommand, FLEET_LOADS, fleetLines, mosquittoAt, shipped } from './fleet.ts';
+import { influxLines } from './influx.ts';
 import { jobLines, killLines, waysOf } from './jobs.ts';
 import { loopLines } from './loop.ts';
 import { restLines } from './rest.ts';
@@ -136,6 +137,7 @@ const WEAR = 'wear';
 const METERED = 'metered';
 const SITE = 'site';
 const CAMERA = 'camera';
+const INFLUX = 'influx';
 /** The --only names of all fleet loads, and of everything but them. */
 const FLEET = 'fleet';
 const OTHERS = 'others';
@@ -154,7 +156,7 @@ async function main(): Promise<void> {
     },
   });
   const asked = values.only?.split(',') ?? [FLEET, OTHERS];
-  const tables = [REST, CROWDS, WORK, LOOP, JOBS, KILLS, STANDBY, WEAR, METERED, SITE, CAMERA];
+  const tables = [REST, CROWDS, WORK, LOOP, JOBS, KILLS, STANDBY, WEAR, METERED, SITE, CAMERA, INFLUX];
   const others = [...SCENARIOS.map((s) => s.name), ...tables];
   const names = [FLEET, ...FLEET_LOADS.map(({ name }) => name), OTHERS, ...others];
   const unknown = asked.filter((name) => !names.includes(name));
@@ -245,6 +247,7 @@ async function main(): Promise<void> {
     if (wanted.includes(METERED)) lines.push('', meteredTable());
     if (wanted.includes(SITE)) lines.push('', ...(await siteLines({ build: root, minutes: SITE_MINUTES })));
     if (wanted.includes(CAMERA)) lines.push('', ...(await cameraLines([root])));
+    if (wanted.includes(INFLUX)) lines.push('', ...(await influxLines(root, nodeArgs, program, Number(values.rounds))));
     if (wanted.includes(CROWDS)) lines.push('', ...(await crowdLines(root, program)));
     if (wanted.includes(REST)) lines.push('', ...(await restLines(process.execPath, Number(values.rounds))));
     console.log(lines.join('\n'));
