@@ -70,13 +70,10 @@ export function keyContract(rig: TableRig, isServer = true): void {
     );
     const own = `site = "'x'", d = "payload.d"`;
     await bench.use(`${tableConf('joined', `${db.keys()}, key = [site, d]`, `${own}, a = "payload.a"`)}
-      rules.other { from = joined, where = "has(payload.b)", to_table = joined, set { ${own}, b = "payload.b" } }`);
-    await send('joined', [
-      { d: 1, a: 1 },
-      { d: 2, a: 2 },
-      { d: 1, b: 3 },
-      { d: 1, a: 'unavailable' },
-    ]);
+      rules.other { from = other, to_table = joined, set { ${own}, b = "payload.b" } }`);
+    await bench.send('joined', ['{"d":1,"a":1}', '{"d":2,"a":2}']);
+    await bench.send('other', ['{"d":1,"b":3}']);
+    await send('joined', [{ d: 1, a: 'unavailable' }]);
     expect(await rowsOf('joined')).toEqual([
       ['1', '1', '3'],
       ['2', '2', '6'],
