@@ -1,6 +1,7 @@
 // Webhook request bodies in NanoMQ's format. Pure. Source: NanoMQ's webhook; base62 as in EMQX:
 // six bits per character, A-Z a-z 0-8, with 9 as an escape for the remaining values.
 
+import { isUtf8 } from 'node:buffer';
 import { cutText } from '../../base/text/cut.ts';
 import type { BrokerEvent, ClientView } from '../../broker/broker.ts';
 import type { Publication } from '../../mqtt/message.ts';
@@ -66,6 +67,8 @@ function disconnectedBody(event: BrokerEvent): Buffer | null {
 /** @param nowMs wall-clock milliseconds */
 export function publishBody(publication: Publication, encoding: Encoding, nowMs: number): Buffer {
   const { topic, retain, qos, origin } = publication;
+  const payload = publication.payload();
+  const isGarbled = encoding === 'plain' && !isUtf8(payload);
   return bytes({
     ts: nowMs,
     topic,
@@ -74,7 +77,8 @@ export function publishBody(publication: Publication, encoding: Encoding, nowMs:
     action: 'message_publish',
     from_username: origin.username ?? NOBODY,
     from_client_id: origin.clientId,
-    payload: encodePayload(publication.payload(), encoding),
+    payload: encodePayload(payload, encoding),
+    payload_base64: isGarbled ? encodePayload(payload, 'base64') : undefined,
   });
 }
 
@@ -87,7 +91,7 @@ export function batchBody(bodies: readonly Uint8Array[]): Buffer {
   return Buffer.concat([...bodies.flatMap((body, i) => [i === 0 ? OPEN : COMMA, body]), CLOSE]);
 }
 
-/** `plain` turns invalid UTF-8 into replacement characters, so use base64 for binary payloads. */
+/** `plain` turns invalid UTF-8 into replacement characters, as NanoMQ's receivers expect text there. */
 function encodePayload(payload: Uint8Array, encoding: Encoding): string | null {
   const view = Buffer.from(payload.buffer, payload.byteOffset, payload.byteLength);
   if (encoding === 'plain') return view.toString();

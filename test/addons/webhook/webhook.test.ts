@@ -206,6 +206,13 @@ test('publish has the body that NanoMQ sends, for topics that match', async () =
   });
 });
 
+test('plain adds the bytes of a payload that is no text', async () => {
+  const b = await bench({ poolSize: 1 });
+  b.broker.publish('a/1', '\x01\xff\xfe\x80', 0);
+  await b.service.until(() => b.service.posts.length === 1);
+  expect(b.service.posts[0].body).toMatchObject({ payload: '\x01\ufffd\ufffd\ufffd', payload_base64: 'Af/+gA==' });
+});
+
 test('base64 writes bytes, and null for none', async () => {
   const b = await bench({ body: { encoding: 'base64' }, poolSize: 1 });
   b.broker.publish('a/1', '\xff\x00', 0);
