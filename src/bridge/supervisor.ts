@@ -105,13 +105,6 @@ export class Supervisor implements Service {
     return null;
   }
 
-  /** Deletes the queue of a bridge that was removed on purpose. One that is only missing from the file keeps it. */
-  deleteQueue(type: BridgeType, name: string): void {
-    if (this.entries.has(`${type}:${name}`)) return;
-    if (type === 'mqtt') this.parts.mqtt?.forget(name, true);
-    else this.parts.queues.remove(queueName({ type, name }));
-  }
-
   /**
    * Reconciles the bridges with the list; unchanged ones keep running. All switch their rules at the same moment, so a
    * rule that moves to another bridge misses no message.
@@ -163,7 +156,7 @@ export class Supervisor implements Service {
       await drain(instance, false);
       // A bridge of the same name may have been added meanwhile; keep its metrics.
       if (this.entries.has(key)) return;
-      if (type === 'mqtt') this.parts.mqtt?.forget(name, false);
+      if (type === 'mqtt') this.parts.mqtt?.forget(name);
       else this.reviewQueue(queueName({ type, name }));
       this.parts.metrics.retire({ bridge: name, type }, 'bridge');
       this.parts.queues.find(type === 'mqtt' ? key : queueName({ type, name }))?.resetCarry();

@@ -133,10 +133,10 @@ describe.each([
     expect(state()).toEqual({ exists: true, queued: 3 });
   });
 
-  test('loses its queue when that is confirmed', async () => {
+  test('keeps its queue when that is confirmed', async () => {
     const { state, ctl } = await deleted('--confirm-within', '1h');
     await ctl('confirm');
-    expect(state()).toEqual({ exists: false, queued: undefined });
+    expect(state()).toEqual({ exists: false, queued: 3 });
   });
 });
 

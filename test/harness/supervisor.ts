@@ -17,10 +17,8 @@ export class TestSupervisor extends Supervisor {
     return this.replace(type, name, (options) => [{ ...options, enable }]);
   }
 
-  async remove(type: BridgeType, name: string): Promise<'ok' | 'missing'> {
-    const outcome = await this.replace(type, name, () => []);
-    if (outcome === 'ok') this.deleteQueue(type, name);
-    return outcome;
+  remove(type: BridgeType, name: string): Promise<'ok' | 'missing'> {
+    return this.replace(type, name, () => []);
   }
 
   private async replace(

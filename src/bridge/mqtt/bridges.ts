@@ -1,5 +1,5 @@
 // Creates MQTT bridge instances for the supervisor, loading their code on first use. Keeps each bridge's queue and
-// session state across its restarts, and deletes them when the bridge is deleted.
+// session state across its restarts, and also after its removal, unless the queue is empty.
 import { BRIDGE_SESSION } from '../../mqtt/client-id.ts';
 import type { QueueSet } from '../../queue/queue.ts';
 import type { RestoredSession } from '../../store/store.ts';
@@ -53,16 +53,15 @@ export class MqttBridges implements MqttWorkers {
     return new this.code.MqttBridge(options, this.options, { queue, session });
   }
 
-  forget(bridge: string, deleted: boolean): void {
+  forget(bridge: string): void {
     const { queues, log } = this.options;
     const name = PREFIX + bridge;
     const queue = queues.find(name);
     const messages = queue?.length ?? 0;
-    if (!deleted && messages + (queue?.deadLetters?.length ?? 0) > 0) {
+    if (messages + (queue?.deadLetters?.length ?? 0) > 0) {
       log('warn', 'MQB-SPOOL', { bridge, messages, kept: true, configured: false });
       return;
     }
-    if (messages > 0) log('warn', 'MQB-DROPPED', { bridge, reason: 'removed', messages });
     queues.remove(name);
     this.sessions.get(name)?.forget();
     this.sessions.delete(name);

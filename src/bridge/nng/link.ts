@@ -53,8 +53,8 @@ export interface BridgeParts {
 /** Creates the instances of MQTT bridges and owns their queues, which outlive them. */
 export interface MqttWorkers {
   make(options: MqttBridgeOptions): Promise<BridgeInstance>;
-  /** A bridge is gone. `deleted`: on purpose, so its queue goes too; otherwise it is only missing from the file. */
-  forget(name: string, deleted: boolean): void;
+  /** A bridge is gone. Its queue is kept, unless it is empty. */
+  forget(name: string): void;
 }
 
 /** The part of a bridge that follows its peers. The pipe is null if the driver does not report peers. */

@@ -114,7 +114,6 @@ export class BridgesControl implements BridgeControl {
       const edit = editOf(type, name, null);
       return {
         edit,
-        finish: () => this.supervisor()?.deleteQueue(type, name),
         plan: (kept, load) => {
           const before = valueAt(load([], '').tree, path);
           const tree = withoutNode(kept, path);

@@ -55,8 +55,6 @@ export interface EditPlan {
 export interface EditRequest {
   readonly edit: Edit;
   readonly plan: (kept: BlockNode, load: LoadKept) => EditPlan;
-  /** What cannot be undone. Called once the edit is in force and, on trial, confirmed. */
-  readonly finish?: () => void;
 }
 
 /** Called once earlier changes are done; it may refuse. */

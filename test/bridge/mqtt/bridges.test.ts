@@ -1,4 +1,4 @@
-// MQTT bridges under the supervisor: queued messages outlive workers and processes, and are removed with the bridge.
+// MQTT bridges under the supervisor: queued messages outlive workers and processes, and even their bridge.
 
 import { expect, test } from 'vitest';
 import { BlockPool } from '../../../src/base/bytes/writer.ts';
@@ -83,16 +83,6 @@ test('queued messages survive disabling or reconfiguring a bridge', async () => 
   await place.supervisor.stop(0);
 });
 
-test('queued messages are removed with their bridge', async () => {
-  const place = new Place();
-  await place.supervisor.start();
-  place.broker.publish('up/a', 'x', 1);
-  expect(await place.supervisor.remove('mqtt', 'up')).toBe('ok');
-  await place.supervisor.add(mqttOptions());
-  expect(place.queued()).toBe(0);
-  await place.supervisor.stop(0);
-});
-
 test('a configured bridge takes over its queue; that of any other is kept and reported', async () => {
   const entries = [spooled('up', 5, message('a', '1')), spooled('up', 6, message('a', '2'))];
   const place = new Place([...entries, spooled('gone', 9, message('a', '3'))]);
@@ -118,8 +108,8 @@ test('the queue of a bridge that a reload has removed is there when it comes bac
   await place.supervisor.stop(0);
 });
 
-test('deleting a bridge that was never started drops its queue', async () => {
+test('removing a bridge that was never started keeps its queue', async () => {
   const place = new Place([spooled('up', 5, message('a', '1'))]);
   await place.supervisor.remove('mqtt', 'up');
-  expect(place.spool.entries).toEqual([]);
+  expect(place.spool.entries.length).toBe(1);
 });

@@ -141,13 +141,11 @@ test("a ready-made frame is sent as it is, another queue's entry by the first ru
   b.queues.find('nng:pub:p')?.append(message('a', 'two'), newEnvelope(1, { tag: 7, label: '["x"' }));
   expect(await received(b, 2)).toEqual(['h:one', 'r:two']);
 });
-test('a bridge that is missing from the configuration keeps its queue; one that is deleted does not', async () => {
+test('a bridge that is missing from the configuration keeps its queue', async () => {
   const b = await start();
   b.broker.publish('a', '1', 1);
   await b.supervisor.apply([]);
   expect(b.queues.find('nng:pub:p')).toMatchObject({ length: 1, user: null });
-  b.supervisor.deleteQueue('pub', 'p');
-  expect(b.queues.find('nng:pub:p')).toBeNull();
 });
 test('a higher priority passes the backlog, and a limit under queue makes a spool', async () => {
   const forwards = [forward('a', 'r', ':', { qos: 1 }), forward('alarm', '', ':', { qos: 1, priority: 9 })];

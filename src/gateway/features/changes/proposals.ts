@@ -25,8 +25,6 @@ export interface Proposal {
   readonly paths?: readonly (readonly string[])[];
   /** What is logged when `next.kept` is written; absent if nothing is to be kept. */
   readonly keeps?: string;
-  /** What cannot be undone. */
-  readonly finish?: () => void;
   /** For the report of its dry run. */
   readonly warnings?: readonly string[];
   /** Further members of the report. */
@@ -72,9 +70,9 @@ export function proposeKeys(current: Proposing, load: LoadKept, values: Values, 
 /** @param keeps what to log if it is to be kept; null = it is not */
 export function proposeEdit(current: Proposing, load: LoadKept, request: EditRequest, keeps: string | null): Proposal {
   const { revision } = current;
-  const { edit, plan, finish } = request;
+  const { edit, plan } = request;
   const edits = revision.edits.filter(({ path }) => !same(path, edit.path));
-  const common = { reread: false, paths: [], finish };
+  const common = { reread: false, paths: [] };
   if (keeps === null)
     return {
       ...common,

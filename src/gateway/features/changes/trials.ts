@@ -83,7 +83,7 @@ export function trialRequest(caution: Caution, confirmMs: number | undefined, de
 export class TrialRun {
   /** Null unless the site's health counts; "missing" if the gateway should run as a site and does not. */
   watch: HealthWatch | 'missing' | null = null;
-  /** The steps that cannot be undone; they are taken when it has passed. */
+  /** Each logs a kept change, once the trial has passed. */
   readonly deferred: (() => void)[] = [];
   /** Null until it has ended. */
   outcome: ChangeResult | null = null;
@@ -215,7 +215,7 @@ export class Trials {
   async apply(proposal: Proposal, request: TrialRequest, isReload: boolean, warnings: string[]): Promise<ChangeResult> {
     const { current, recorder } = this;
     const { log, clock } = this.parts;
-    const { next, reread, keeps, finish } = proposal;
+    const { next, reread, keeps } = proposal;
     const [before, isNew] = [current.revision, this.asked === null];
     const isAct = isReload || keeps !== undefined;
     await this.enter(request, false);
@@ -232,10 +232,9 @@ export class Trials {
       if (trial !== null && isNew) this.withdraw();
       else if (trial === null && keeps !== undefined) current.revision = { ...current.revision, kept: disk.text };
     } else if (next !== before) {
-      const steps = [() => keeps !== undefined && log('warn', 'CFG-KEPT', { file: current.keptFile, what: keeps })];
-      const all = finish === undefined ? steps : [...steps, finish];
-      if (trial === null) for (const step of all) step();
-      else this.run.deferred.push(...all);
+      const logKept = () => keeps !== undefined && log('warn', 'CFG-KEPT', { file: current.keptFile, what: keeps });
+      if (trial === null) logKept();
+      else this.run.deferred.push(logKept);
       recorder.note({ kind: 'changed', request, isAct, nowMs: clock.mono() });
       if (this.open !== null) this.watch?.changed(this.open.request.allowLockout);
       if (request.needsConfirmation) log('warn', 'GW-UNCONFIRMED', { seconds: request.windowMs / 1000 });
