@@ -26,6 +26,7 @@ export const HEAVY: readonly string[] = [
 /** The long suites that CI runs. They guard the main job and the hard promises, and have to fit into a few minutes. */
 export const GATES: readonly string[] = [
   // No loss and no repeat.
+  'test/e2e/bridge-defaults.test.ts',
   'test/e2e/{chaos,kill,nng-kill,nng-loss,nng-work-kill,local-analytics,pictures,uplinks}.test.ts',
   'test/search/{model/excuses,model/model,model/mosquitto,chains/chains,chains/refusals,places/places}.test.ts',
   'test/bridge/mqtt/batches.test.ts',

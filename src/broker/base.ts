@@ -289,6 +289,10 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
     return this.core.router.retained(topicFilter);
   }
 
+  forgetRetained(topic: string): void {
+    this.core.router.forget(topic);
+  }
+
   *releasedRetained(topicFilter: string, receiver: string): Iterable<Message> {
     for (const message of this.retained(topicFilter)) {
       const verdict = releasable(this.core, message, receiver);

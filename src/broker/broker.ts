@@ -301,6 +301,8 @@ export interface Engine extends Broker {
   loadUnpacker?(): Promise<void>;
   /** Publishes a bridge's connection to a remote broker in $SYS, as that of a client is. */
   bridgeStatus(client: ClientStatus, online: boolean, retain: boolean): void;
+  /** Removes a retained message without publishing anything. */
+  forgetRetained(topic: string): void;
   /** The retained messages that may leave the gateway now; those whose check is pending are left out. */
   releasedRetained(topicFilter: string, receiver: string): Iterable<Message>;
   /**

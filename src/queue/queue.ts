@@ -250,6 +250,8 @@ export interface Queue {
   readonly taken: number;
   /** The waiting entries that peek() will come to: all but the parked and shelved ones. */
   readonly inLine: number;
+  /** Whether entries that were taken before still wait to be taken again. */
+  readonly resending: boolean;
   /** All that the receiver is owed: waiting and taken entries, and their size. */
   readonly depth: number;
   readonly depthBytes: number;
@@ -378,8 +380,6 @@ export interface Queue {
 
 /** The queue of a session, which has one priority and is stored as a part of the session. */
 export interface SessionQueue extends Queue {
-  /** Whether entries that were taken before still wait to be taken again. */
-  readonly resending: boolean;
   /** Whether a message of this size fits neither its assured room nor what there is to spare. */
   lacksHeadroom(size: number): boolean;
   restore(priority: number, cursor: QueueCursor): void;

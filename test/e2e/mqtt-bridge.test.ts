@@ -303,15 +303,18 @@ async function comesToRest(gateways: readonly TestGateway[], sides: readonly Inb
 }
 
 describe('bridges that face each other', () => {
-  const facing = (name: string, port: number): string =>
-    `bridges.mqtt.${name} { server = "mqtt-tcp://127.0.0.1:${port}", clientid = ${name}, proto_ver = 5, clean_start = true, backoff_max = 100ms,
+  const facing = (name: string, port: number, keys = 'proto_ver = 5, clean_start = true,'): string =>
+    `bridges.mqtt.${name} { server = "mqtt-tcp://127.0.0.1:${port}", clientid = ${name}, ${keys} backoff_max = 100ms,
       forwards = [ { local_topic = "t/#" } ], subscription = [ { remote_topic = "t/#", qos = 1 } ] }\n`;
 
-  test('with 5.0 nothing loops: both sides get everything, and traffic stops', async () => {
+  test.each([
+    ['5.0', undefined],
+    ['default keys', ''],
+  ])('with %s nothing loops: both sides get everything, and traffic stops', async (_name, keys) => {
     const [onePort, twoPort] = [await freePort(), await freePort()];
     const listen = (port: number): string => `listeners.tcp { bind = "127.0.0.1:${port}" }\n`;
-    const one = await gatewayWith(listen(onePort) + facing('to_two', twoPort));
-    const two = await gatewayWith(listen(twoPort) + facing('to_one', onePort));
+    const one = await gatewayWith(listen(onePort) + facing('to_two', twoPort, keys));
+    const two = await gatewayWith(listen(twoPort) + facing('to_one', onePort, keys));
     await bridgeState(one, 'to_two', 'connected');
     await bridgeState(two, 'to_one', 'connected');
     const [here, there] = [await client(onePort, {}, 't/#'), await client(twoPort, {}, 't/#')];
@@ -328,7 +331,7 @@ describe('bridges that face each other', () => {
     const [onePort, twoPort] = [await freePort(), await freePort()];
     const listen = (port: number): string => `listeners.tcp { bind = "127.0.0.1:${port}" }\n`;
     const bridge = (name: string, port: number): string =>
-      `bridges.mqtt.${name} { server = "mqtt-tcp://127.0.0.1:${port}", clientid = ${name}, backoff_max = 100ms, forwards = [ { local_topic = "t/#" } ] }\n`;
+      `bridges.mqtt.${name} { server = "mqtt-tcp://127.0.0.1:${port}", clientid = ${name}, proto_ver = 4, backoff_max = 100ms, forwards = [ { local_topic = "t/#" } ] }\n`;
     const one = await gatewayWith(listen(onePort) + bridge('to_two', twoPort));
     const two = await gatewayWith(listen(twoPort) + bridge('to_one', onePort));
     await bridgeState(one, 'to_two', 'connected');

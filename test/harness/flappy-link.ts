@@ -7,6 +7,8 @@ export class FlappyLink {
   made = 0;
   /** Returns true for a chunk that ends its connection instead of passing. */
   cutsAt: (chunk: Buffer) => boolean = () => false;
+  /** Returns true for a chunk that is lost while its connection stays. */
+  swallows: (chunk: Buffer) => boolean = () => false;
   private readonly server: net.Server;
   private readonly pairs = new Set<[net.Socket, net.Socket]>();
   private held = false;
@@ -56,7 +58,7 @@ export class FlappyLink {
       from.on('error', () => {});
       from.on('data', (chunk) => {
         if (this.cutsAt(chunk)) this.drop(pair);
-        else if (!to.write(chunk)) from.pause();
+        else if (!this.swallows(chunk) && !to.write(chunk)) from.pause();
       });
       to.on('drain', () => {
         if (!this.held) from.resume();

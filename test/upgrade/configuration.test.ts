@@ -24,10 +24,16 @@ const OLD_DEFAULTS: Readonly<Record<string, unknown>> = {
   max_mqueue_bytes: 16 * 1024 * 1024,
   max_session_expiry: 7 * 86_400_000,
   fail_if_no_peer_cert: false,
+  proto_ver: 4,
+  session_expiry_interval: 0,
 };
 
-function withOldDefaults(tree: unknown): unknown {
+/** These defaults of an MQTT bridge have another value now. They are put back only if the text lacks the key. */
+const CHANGED_DEFAULTS: Readonly<Record<string, unknown>> = { clean_start: true, retain_as_published: false };
+
+function withOldDefaults(tree: unknown, text: string): unknown {
   const old = (key: string, value: unknown): unknown => {
+    if (Object.hasOwn(CHANGED_DEFAULTS, key) && !text.includes(key)) return CHANGED_DEFAULTS[key];
     // The rule of an NNG bridge.
     if (Object(value).nng_delimiter !== undefined) return { ...Object(value), qos: Object(value).qos ?? 0 };
     return value ?? OLD_DEFAULTS[key] ?? null;
@@ -43,7 +49,7 @@ test.each(RECORDED.filter((one) => !hasNodes(one) && !OPEN_DOORS.test(one.name))
   ({ tree, ...text }) => {
     // One address is shown as a list of one.
     for (const proxy of Object.values(tree.proxy ?? {})) proxy.bind = [proxy.bind];
-    expect(withOldDefaults(loadConfig({ text, cwd: '/' }).tree)).toMatchObject(tree);
+    expect(withOldDefaults(loadConfig({ text, cwd: '/' }).tree, text.text)).toMatchObject(tree);
   },
 );
 

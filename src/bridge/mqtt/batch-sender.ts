@@ -348,8 +348,12 @@ export class BatchSender extends BridgeSender {
       const { payload } = batch;
       if (batch.packetId > 0) continue;
       if (connection === null || !this.sending || payload === null || (batch.alone && !connection.fence())) return;
-      if (batch !== this.sealed[0]) chain(payload);
       const { topic } = this.batching;
+      const bytesOf = (one: OutgoingBatch): number =>
+        HEADER_BYTES + Buffer.byteLength(topic) + (one.payload?.length ?? 0);
+      const inflightBytes = this.unanswered.reduce((sum, one) => sum + bytesOf(one), 0);
+      if (!this.fitsInFlight(inflightBytes, bytesOf(batch))) return;
+      if (batch !== this.sealed[0]) chain(payload);
       const message = { ...newRemoteMessage(), topic, payload, payloadEnd: payload.length, qos: 1 } as const;
       batch.packetId = this.nextPacketId();
       const size = connection.publish(message, batch.packetId, false);

@@ -12,8 +12,10 @@ import { type ConnectionEnd, newRemoteMessage, type RemoteConnection, type Remot
 import type { LineLimit } from './line-limit.ts';
 import type { MqttBridgeOptions } from './options.ts';
 import type { OrphanedIds } from './orphans.ts';
+import { dialectOf } from './presets.ts';
 import type { Requests } from './requests.ts';
 import type { RetainedOrder } from './retained-order.ts';
+import type { StaleIds } from './stale-ids.ts';
 import { asDeadLetter } from './stamps.ts';
 import { SendWindow } from './window.ts';
 
@@ -59,6 +61,7 @@ export interface BridgeSenderParts {
   readonly requests: Pick<Requests, 'isolating' | 'publishing'>;
   readonly retained: RetainedOrder;
   readonly orphans: OrphanedIds;
+  readonly staleIds: StaleIds;
   readonly events: SenderEvents;
   /** How long a packet may wait on the line behind messages; null = no limit. */
   readonly mostQueueingMs: number | null;
@@ -73,9 +76,11 @@ export abstract class BridgeSender implements DispatchTarget {
   protected readonly requests: BridgeSenderParts['requests'];
   protected readonly retained: RetainedOrder;
   protected readonly orphans: OrphanedIds;
+  protected readonly staleIds: StaleIds;
   protected readonly events: SenderEvents;
   protected readonly window: SendWindow;
   protected readonly mostQueueingMs: number | null;
+  protected readonly maxInflightBytes: number;
   protected options: MqttBridgeOptions;
   protected connection: RemoteConnection | null = null;
   /** null while there is no connection, or nothing that could overtake. */
@@ -85,6 +90,7 @@ export abstract class BridgeSender implements DispatchTarget {
   constructor(options: MqttBridgeOptions, parts: BridgeSenderParts) {
     const { queue, clock, turn, requests, retained, events, mostQueueingMs } = parts;
     this.mostQueueingMs = mostQueueingMs;
+    this.maxInflightBytes = dialectOf(options).maxInflightBytes;
     this.options = options;
     this.queue = queue;
     this.clock = clock;
@@ -92,6 +98,7 @@ export abstract class BridgeSender implements DispatchTarget {
     this.requests = requests;
     this.retained = retained;
     this.orphans = parts.orphans;
+    this.staleIds = parts.staleIds;
     this.events = events;
     this.dispatcher = new Dispatcher(queue, this, clock);
     this.window = new SendWindow(clock, queue.durable, mostQueueingMs);
@@ -179,6 +186,11 @@ export abstract class BridgeSender implements DispatchTarget {
 
   // ---- for both senders
 
+  /** Whether the service's limit on unacknowledged bytes allows one more packet. A larger one goes alone. */
+  protected fitsInFlight(inflightBytes: number, packetBytes: number): boolean {
+    return inflightBytes === 0 || inflightBytes + packetBytes <= this.maxInflightBytes;
+  }
+
   /** Removes a taken entry that cannot be sent. */
   protected drop(entry: Entry, { reason, text }: Obstacle): void {
     if (text === null || entry.qos === 0) {
@@ -208,6 +220,6 @@ export abstract class BridgeSender implements DispatchTarget {
 
   /** For the reason of a message on which the remote closes the connection. It may only be busy for that topic. */
   protected get versionAdvice(): string {
-    return this.options.protoVer === 5 ? '' : '; with proto_ver = 5 it could say why';
+    return (this.options.protoVer ?? 5) === 5 ? '' : '; with proto_ver = 5 it could say why';
   }
 }

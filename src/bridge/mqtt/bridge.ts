@@ -42,7 +42,6 @@ import {
   remoteTarget,
   sameConnection,
   unansweredText,
-  wantsBridgeBit,
   willAdvice,
 } from './connect.ts';
 import {
@@ -58,6 +57,7 @@ import { Forwards, type ForwardsHost } from './forwards.ts';
 import { certificateDoubt, isLockout } from './lockout.ts';
 import { BridgeTrail } from './loops.ts';
 import { UnreportedLosses } from './losses.ts';
+import { connectForms } from './negotiation.ts';
 import { notifyLocally, remoteNotification } from './notifications.ts';
 import type { MqttForward, MqttParts, MqttSubscription } from './options.ts';
 import { OrphanedIds } from './orphans.ts';
@@ -69,6 +69,7 @@ import { RetainedOrder } from './retained-order.ts';
 import { RemoteSender } from './sender.ts';
 import type { RemoteSession } from './session.ts';
 import { SizeSuspicion } from './size-suspicion.ts';
+import { StaleIds } from './stale-ids.ts';
 import { Stamper } from './stamps.ts';
 import { Subscriptions } from './subscriptions.ts';
 
@@ -152,6 +153,8 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
   private logged = '';
   private warned = false;
   private warnedOfFallback = false;
+  /** The session that the remote will report is an empty one, which a trial (negotiation.ts) has begun. */
+  private trialBeganSession = false;
 
   /** @param kept state that outlives this instance */
   constructor(options: MqttBridgeOptions, parts: MqttParts, { queue, session }: BridgeHoldings) {
@@ -174,7 +177,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     const warn = limitLog(log, () => clock.mono(), WARN_EVERY_MS);
     const trail = new BridgeTrail();
     this.reconnector = new Reconnector(options, parts, this);
-    this.requests = new Requests(options.ackTimeoutMs, () => clock.mono());
+    this.requests = new Requests(options.ackTimeoutMs, () => clock.mono(), dialectOf(options).subscribeIntervalMs);
     const forwards = new Forwards(options, parts, warn, queue, trail, this);
     const subscriptions = new Subscriptions(options, parts, warn, this.requests, trail, session, forwards);
     if (options.channel) subscriptions.channel = new SideChannel(options.channel, options, parts, this.requests);
@@ -193,6 +196,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     this.retained = new RetainedOrder(queue, tables);
     this.orphans = new OrphanedIds(tables, queue.name);
     const mostQueueingMs = options.channel ? CHANNEL_QUEUEING_MS : null;
+    session.staleIds ??= new StaleIds(PUBLISH_IDS);
     const sending = {
       queue,
       clock,
@@ -200,6 +204,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
       requests: this.requests,
       retained: this.retained,
       orphans: this.orphans,
+      staleIds: session.staleIds,
       events,
       mostQueueingMs,
     };
@@ -384,14 +389,14 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
 
   dialled(socket: Connection): void {
     const { options, parts, reconnector } = this;
-    const connection = new RemoteConnection(socket, options, parts, this.line, this);
+    const connection = new RemoteConnection(socket, reconnector.form, options, parts, this.line, this);
     const { renewMs, ...credentials } = credentialsOf(options, reconnector.url, parts.clock.now());
     this.connection = connection;
     this.renewMs = parts.clock.mono() + (renewMs ?? Number.POSITIVE_INFINITY);
     parts.turn.enter();
     try {
       const maxBytes = maxIncomingBytes(options);
-      connection.start(connectPacket({ ...options, ...credentials }, this.clientId, maxBytes, reconnector.bridgeBit));
+      connection.start(connectPacket({ ...options, ...credentials }, this.clientId, maxBytes, reconnector.form));
     } catch (error) {
       connection.close(0);
       this.ended({ kind: 'refused', reason: errorText(error), reasonCode: 0 });
@@ -412,9 +417,15 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
   opened(present: boolean): void {
     const { connection, options, parts, reconnector, requests } = this;
     if (connection === null) return;
-    const { bridgeBit } = reconnector;
-    const resumed = this.session.opened(`${this.clientId} ${reconnector.url}`, present);
-    reconnector.opened();
+    const { version, bridgeBit } = connection;
+    const resumed = this.session.opened(`${this.clientId} ${reconnector.url}`, present) && !this.trialBeganSession;
+    const isTrial = !reconnector.opened();
+    this.trialBeganSession = isTrial && !resumed;
+    if (isTrial) {
+      connection.close(GOODBYE_MS);
+      this.release();
+      return;
+    }
     this.link = connection;
     this.receiver = new RemoteReceiver(connection, options, parts, this.session, this.subscriptions);
     this.receiver.deaf = this.deaf;
@@ -423,9 +434,15 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     this.absence?.cancel();
     this.absence = null;
     if (this.stall === null) this.setDraining(true);
-    if (wantsBridgeBit(options) && !bridgeBit && !this.warnedOfFallback) {
+    const [best] = connectForms(options);
+    if ((version !== best.version || bridgeBit !== best.bridgeBit) && !this.warnedOfFallback) {
       this.warnedOfFallback = true;
-      parts.log('warn', 'MQB-FALLBACK', { ...this.labels, server: maskUrl(reconnector.url) });
+      parts.log('warn', 'MQB-FALLBACK', {
+        ...this.labels,
+        server: maskUrl(reconnector.url),
+        proto_ver: version,
+        bridge_bit: bridgeBit,
+      });
     }
     this.enter('connected', null, { remote: connection.name, resumed, queued: this.sender.length });
     this.forwards.overload.connected();
@@ -434,7 +451,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     this.subscriptions.channel?.subscribe();
     // First, or a subscription could fetch the retained 0 of the will.
     this.notifyRemote();
-    this.subscriptions.attach(resumed, options.protoVer < 5 && options.noLocalV4 && !bridgeBit, bridgeBit);
+    this.subscriptions.attach(connection, reconnector.url, resumed);
     requests.flush();
     // mosquitto takes the bridge bit, so a remote that does not is another broker.
     this.sender.attach(connection, resumed, bridgeBit || (!options.noLocalV4 && options.preset === 'none'));
@@ -498,36 +515,32 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     let reason = end.reason + advice;
     if (request !== null) reason = `${end.reason} on ${request}`;
     else if (blocked !== null && !blameless && advice === '') reason = blocked;
-    this.failed(kind === 'protocol' ? 'error' : 'retrying', reason, kind, mended);
+    this.failed(kind === 'protocol' ? 'error' : 'retrying', reason, end, mended);
   }
 
   /** An attempt has ended without a session. */
   private unopened(end: ConnectionEnd): void {
     const { options, reconnector, parts } = this;
-    const { bridgeBit, url } = reconnector;
+    const { form, url } = reconnector;
+    const hasLowerForm = form.bridgeBit || (form.version === 5 && options.protoVer === null);
     const { kind, reason, reasonCode } = end;
     const doubt = kind === 'closed' ? certificateDoubt(remoteTarget(url, options), reason, parts.clock.now()) : null;
     const unexplained = kind === 'closed' && doubt?.certain !== true;
-    const transient = unexplained || kind === 'abandoned' || (kind === 'version' && bridgeBit);
-    const connect = connectPacket(options, this.clientId, 0, bridgeBit);
+    const transient = unexplained || kind === 'abandoned' || (kind === 'version' && hasLowerForm);
+    const connect = connectPacket(options, this.clientId, 0, form);
     const refusal = kind === 'refused' ? refusedWillAdvice(connect, reasonCode) : '';
     const advice = unexplained ? willAdvice(connect, options) : refusal;
-    const certain = doubt?.certain === true || isLockout(reasonCode) || (kind === 'version' && !bridgeBit);
+    const certain = doubt?.certain === true || isLockout(reasonCode) || (kind === 'version' && !hasLowerForm);
     if (certain || (doubt !== null && options.tls?.cert)) reconnector.lockedOut(certain);
-    const text = end.foreign ?? unansweredText(end, options.protoVer, bridgeBit, doubt) + advice;
+    const text = end.foreign ?? unansweredText(end, options, form, doubt) + advice;
     this.restartProbes();
-    this.failed(transient ? 'retrying' : 'error', text, kind, false);
+    this.failed(transient ? 'retrying' : 'error', text, end, false);
   }
 
-  private failed(
-    state: 'retrying' | 'error',
-    error: string,
-    kind: ConnectionEnd['kind'] | null,
-    mended: boolean,
-  ): void {
+  private failed(state: 'retrying' | 'error', error: string, end: ConnectionEnd | null, mended: boolean): void {
     if (this.stopped) return;
     const server = maskUrl(this.reconnector.url);
-    this.enter(state, error, { server, error, again_ms: this.reconnector.again(kind, mended) });
+    this.enter(state, error, { server, error, again_ms: this.reconnector.again(end, mended) });
   }
 
   /** Replaces the connection before its token runs out, at a moment when no message is in flight. */
@@ -591,7 +604,8 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     const { options, clientId, parts } = this;
     parts.turn.enter();
     notifyLocally(parts.broker, options, clientId, up);
-    const { username, protoVer: version, cleanStart, keepaliveMs } = options;
+    const { username, cleanStart, keepaliveMs } = options;
+    const { version } = connection ?? this.reconnector.form;
     const keepAlive = Math.ceil(keepaliveMs / 1000);
     const client = { clientId, username, remote: connection?.name ?? '', version, cleanStart, keepAlive };
     // A random client id would leave a retained message behind at every start.

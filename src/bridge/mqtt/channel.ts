@@ -107,7 +107,8 @@ export class SideChannel implements ChannelLink {
     this.requests.submit({
       what: `the subscription to ${JSON.stringify(topicFilter)}`,
       publishes: false,
-      send: (connection, packetId) => connection.send(subscribePacket(this.options, packetId, request, 0)),
+      send: (connection, packetId) =>
+        connection.send(subscribePacket(this.options, connection.version, packetId, request, 0)),
       wanted: () => topicFilter === this.topics.request || !this.closesOnMarks,
       done,
     });

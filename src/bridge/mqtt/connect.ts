@@ -3,6 +3,7 @@
 
 import { parseBrokerUrl } from '../../base/net/broker-url.ts';
 import { SYSTEM_TLS } from '../../base/net/system-tls.ts';
+import { BRIDGE_MARK } from '../../mqtt/bridge-mark.ts';
 import type { Frame } from '../../mqtt/codec/codec.ts';
 import type {
   ConnackPacket,
@@ -27,10 +28,16 @@ import type { DialTarget } from '../../transport/transport.ts';
 import type { CertificateDoubt } from './lockout.ts';
 import { notificationWill } from './notifications.ts';
 import type { MqttBridgeOptions, UserProperties } from './options.ts';
-import { dialectOf, serviceTopic } from './presets.ts';
+import { serviceTopic } from './presets.ts';
 
 /** MQTT's maximum packet size, used if no other limit is set. */
 const MAX_PACKET = 268_435_460;
+export const NEVER_EXPIRES = 0xffff_ffff;
+
+export interface ConnectForm {
+  readonly version: Version;
+  readonly bridgeBit: boolean;
+}
 
 /** The dial target for a server URL; null if the URL is invalid or unsupported. */
 export function remoteTarget(
@@ -65,26 +72,42 @@ function orAbsent(value: number): number | undefined {
   return value === 0 ? undefined : value;
 }
 
+/** Without `proto_ver`, a kept session must last as it would with 3.1.1, so only an interval above 0 limits it. */
+function sessionExpiry({ connProperties, cleanStart, protoVer, clientId }: MqttBridgeOptions): number {
+  const written = connProperties.sessionExpiryIntervalSeconds;
+  if (cleanStart) return written ?? 0;
+  if (protoVer === null) return written || NEVER_EXPIRES;
+  // Nobody would resume the session of a random client id after a restart.
+  return written ?? (clientId ? NEVER_EXPIRES : 0);
+}
+
+/**
+ * Event Grid refuses a CONNECT with a User Property. A bridge that cannot step down to 3.1.1 therefore has the mark
+ * only if it sends retained messages again, which is what a hub needs the mark for.
+ */
+function isMarked({ preset, protoVer, forwards }: MqttBridgeOptions): boolean {
+  return preset === 'none' && (protoVer === null || forwards.some(({ stored }) => stored === true));
+}
+
 function connectProperties(options: MqttBridgeOptions, maxPacketBytes: number): Properties | null {
   const { connProperties: conn, maxRecvQueueLen } = options;
   // Advertise both limits, so the remote does not send what we cannot accept.
   const receiveMaximum = maxRecvQueueLen > 0 ? Math.min(conn.receiveMaximum, maxRecvQueueLen) : conn.receiveMaximum;
   return present({
-    sessionExpiryInterval: orAbsent(conn.sessionExpiryIntervalSeconds),
+    sessionExpiryInterval: orAbsent(sessionExpiry(options)),
     receiveMaximum: receiveMaximum === 65_535 ? undefined : receiveMaximum,
     topicAliasMaximum: orAbsent(conn.topicAliasMaximum),
     maximumPacketSize: orAbsent(Math.min(maxPacketBytes, VARINT_MAX)),
     requestProblemInformation: conn.requestProblemInformation ? undefined : false,
     requestResponseInformation: conn.requestResponseInformation ? true : undefined,
-    userProperties: pairs(conn.userProperty),
+    userProperties: pairs(isMarked(options) ? [...conn.userProperty, BRIDGE_MARK] : conn.userProperty),
   });
 }
 
-function willOf(options: MqttBridgeOptions, clientId: string): Will | null {
+function willOf(options: MqttBridgeOptions, clientId: string, five: boolean): Will | null {
   const { will } = options;
   const topicName = will === null ? null : serviceTopic(options, will.topic, clientId);
   if (will === null || topicName === null) return notificationWill(options, clientId);
-  const five = options.protoVer === 5;
   const properties = present({
     payloadFormatIndicator: orAbsent(will.payloadFormatIndicator),
     messageExpiryInterval: orAbsent(will.messageExpiryIntervalSeconds),
@@ -108,20 +131,15 @@ export function maxIncomingBytes({ connProperties, gatewayPacketSize }: MqttBrid
   return Math.min(connProperties.maximumPacketSize || MAX_PACKET, gatewayPacketSize || MAX_PACKET);
 }
 
-/** Whether to try bit 0x80 of the protocol level, which asks the remote not to echo the bridge's own messages. */
-export function wantsBridgeBit(options: MqttBridgeOptions): boolean {
-  return options.noLocalV4 && options.protoVer < 5 && dialectOf(options).bridgeBit;
-}
-
 /** CONNECT of this bridge. @param maxPacketBytes 0 = no limit */
 export function connectPacket(
   options: MqttBridgeOptions,
   clientId: string,
   maxPacketBytes: number,
-  bridge: boolean,
+  { version, bridgeBit: bridge }: ConnectForm,
 ): ConnectPacket {
-  const { protoVer: version, username, password, maxQos, retainAvailable } = options;
-  const will = willOf(options, clientId);
+  const { username, password, maxQos, retainAvailable } = options;
+  const will = willOf(options, clientId, version === 5);
   return {
     type: CONNECT,
     version,
@@ -140,6 +158,7 @@ export function connectPacket(
 /** SUBSCRIBE for one filter. @param identifier Subscription Identifier, 0 = none */
 export function subscribePacket(
   options: MqttBridgeOptions,
+  version: Version,
   packetId: number,
   request: SubscriptionRequest,
   identifier: number,
@@ -152,7 +171,7 @@ export function subscribePacket(
     type: SUBSCRIBE,
     packetId,
     subscriptions: [request],
-    properties: options.protoVer === 5 ? properties : null,
+    properties: version === 5 ? properties : null,
   };
 }
 
@@ -183,16 +202,17 @@ const VERSIONS = { 3: '3.1', 4: '3.1.1', 5: '5.0' } as const;
 /** Explains an attempt that has ended without a session. */
 export function unansweredText(
   { kind, reason }: { kind: string; reason: string },
-  version: Version,
-  bridgeBit: boolean,
+  { protoVer }: Pick<MqttBridgeOptions, 'protoVer'>,
+  { version, bridgeBit }: ConnectForm,
   doubt: CertificateDoubt | null = null,
 ): string {
   const advice = `MQTT ${VERSIONS[version]}: set proto_ver = ${version === 4 ? 5 : 4}`;
+  if (kind === 'version' && version === 5 && protoVer === null) return `${reason}; trying MQTT 3.1.1`;
   if (kind === 'version') return `${reason}; it does not ${bridgeBit ? 'take the bridge bit' : `speak ${advice}`}`;
   if (kind !== 'closed') return reason;
   const text = `${reason} before CONNACK${doubt === null ? '' : `; ${doubt.text}`}`;
   // Nearly every broker speaks 3.1.1, but some close on any other version.
-  return version === 4 || doubt?.certain === true ? text : `${text}; perhaps it does not speak ${advice}`;
+  return (protoVer ?? 4) === 4 || doubt?.certain === true ? text : `${text}; perhaps it does not speak ${advice}`;
 }
 
 /** What to try if the remote closes before CONNACK; "" if the will asks nothing that a broker may lack. */

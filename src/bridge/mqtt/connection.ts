@@ -51,6 +51,7 @@ import {
 import { followKeepAlive } from '../../mqtt/tcp-keep-alive.ts';
 import { varintBytes } from '../../mqtt/varint.ts';
 import type { CloseReason, Connection } from '../../transport/transport.ts';
+import type { ConnectForm } from './connect.ts';
 import { connackText, maxIncomingBytes, refusesVersion } from './connect.ts';
 import { KeepAlive, slowLineMs, type TimeoutScale } from './keep-alive.ts';
 import type { MqttBridgeOptions, MqttParts } from './options.ts';
@@ -143,6 +144,7 @@ export interface LineState {
 
 export class RemoteConnection {
   readonly version: Version;
+  readonly bridgeBit: boolean;
   readonly name: string;
   /** The limits of the remote and of the options; known after CONNACK. */
   receiveMaximum: number | null = null;
@@ -194,6 +196,7 @@ export class RemoteConnection {
 
   constructor(
     connection: Connection,
+    form: ConnectForm,
     options: MqttBridgeOptions,
     parts: MqttParts,
     line: LineState,
@@ -204,7 +207,8 @@ export class RemoteConnection {
     this.parts = parts;
     this.line = line;
     this.events = events;
-    this.version = options.protoVer;
+    this.version = form.version;
+    this.bridgeBit = form.bridgeBit;
     this.name = connection.remote;
     this.writer = new Writer(parts.turn, parts.pool, connection, () => events.writable());
     this.cutter = new PacketCutter(maxIncomingBytes(options));

@@ -220,7 +220,7 @@ export class Forwards implements GuardUser, ReturnPath {
     // What the remote demands of topics and QoS applies to a batch, but not to the messages in it.
     this.dialect = dialectOf(options.batch ? { preset: 'none' } : options);
     this.maxQos = options.batch ? 2 : options.maxQos;
-    // In 5.0, messages carry marks and cannot loop.
+    // In 5.0, messages carry marks. Without proto_ver, the user has not said that every other hop keeps them.
     this.guard = new LoopGuard(parts.clock, this, () => this.options.loopGuard && this.options.protoVer !== 5);
   }
 
@@ -495,7 +495,7 @@ export class Forwards implements GuardUser, ReturnPath {
     }
     out.properties = forResponder(out.properties, this.host.subscriptions);
     // A batch carries properties in every version.
-    const carriesMarks = this.options.protoVer === 5 || this.host.direct === null;
+    const carriesMarks = (this.options.protoVer ?? 5) === 5 || this.host.direct === null;
     if (this.options.loopGuard && carriesMarks) out.properties = this.trail.marked(out.properties);
     return null;
   }

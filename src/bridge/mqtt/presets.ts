@@ -15,6 +15,10 @@ export interface RemoteDialect {
   readonly failureCodes: boolean;
   /** Whether rights are bound to the client id, so that a connection test must use the bridge's own. */
   readonly boundId: boolean;
+  /** The least time between two SUBSCRIBE or UNSUBSCRIBE packets. */
+  readonly subscribeIntervalMs: number;
+  /** The most bytes of PUBLISH packets that may be unacknowledged. */
+  readonly maxInflightBytes: number;
   /** The topic to publish to for a rule's result. */
   topic(mapped: string, clientId: string): string;
   /** Why the service would not take a topic; null = it would. */
@@ -25,6 +29,8 @@ const STANDARD: RemoteDialect = {
   bridgeBit: true,
   failureCodes: true,
   boundId: false,
+  subscribeIntervalMs: 0,
+  maxInflightBytes: Number.POSITIVE_INFINITY,
   topic: (mapped) => mapped,
   objection: () => null,
 };
@@ -47,7 +53,14 @@ const DIALECTS: Readonly<Record<MqttBridgeOptions['preset'], RemoteDialect>> = {
   none: STANDARD,
   'aws-iot': { ...PLAIN, boundId: true, objection: (topic) => topicObjection('aws-iot', topic) },
   'azure-iot-hub': { ...PLAIN, boundId: true, topic: hubTopic },
-  'azure-event-grid': { ...PLAIN, boundId: true, failureCodes: false },
+  // It allows five SUBSCRIBE packets a second, and the line may bunch them.
+  'azure-event-grid': {
+    ...PLAIN,
+    boundId: true,
+    failureCodes: false,
+    subscribeIntervalMs: 240,
+    maxInflightBytes: 64_000,
+  },
   rabbitmq: PLAIN,
   nats: { ...PLAIN, objection: (topic) => topicObjection('nats', topic) },
 };

@@ -23,15 +23,16 @@ import { decodePacket } from '../../mqtt/codec/packet.ts';
 import { encodePublish } from '../../mqtt/codec/publish.ts';
 import { encodeDisconnect } from '../../mqtt/codec/session.ts';
 import { encodeSubscribe } from '../../mqtt/codec/subscribe.ts';
-import type { AckPacket, ConnackPacket, ControlPacket } from '../../mqtt/packet.ts';
+import type { AckPacket, ConnackPacket, ControlPacket, Version } from '../../mqtt/packet.ts';
 import { CONNACK, DISCONNECT, PUBACK, PUBLISH, SUBACK, SUBSCRIBE } from '../../mqtt/packet-type.ts';
 import type { Properties } from '../../mqtt/property.ts';
 import { UNSUPPORTED_PROTOCOL_VERSION } from '../../mqtt/reason.ts';
 import { isShared } from '../../mqtt/topic.ts';
 import type { Connection } from '../../transport/transport.ts';
-import { connectPacket, refusesVersion, remoteTarget, unansweredText, wantsBridgeBit } from './connect.ts';
+import { connectPacket, NEVER_EXPIRES, refusesVersion, remoteTarget, unansweredText } from './connect.ts';
 import { PUBLISH_IDS } from './connection.ts';
 import { certificateDoubt } from './lockout.ts';
+import { connectForms, mayBeVersion } from './negotiation.ts';
 import type { MqttBridgeOptions } from './options.ts';
 import { credentialsOf, dialectOf } from './presets.ts';
 
@@ -39,7 +40,6 @@ import { credentialsOf, dialectOf } from './presets.ts';
 const MAX_READ_BYTES = 16 * 1024 * 1024;
 /** Limit on filters tested. */
 const MAX_FILTERS = 64;
-const NEVER_EXPIRES = 0xffff_ffff;
 /** AWS IoT Core takes one CONNECT a second for a client id. */
 const BOUND_ID_PAUSE_MS = 1100;
 /** The bridge's session may hold any lower id for a message that it has not released yet. */
@@ -58,6 +58,8 @@ export interface FilterAnswer {
 
 export interface MqttAnswers {
   readonly clientId: string;
+  /** The version in which the broker has answered. */
+  readonly version: Version;
   readonly connack: number;
   /** The login asked for a stored session although the bridge does not, so a refusal may not apply to the bridge. */
   readonly asksMore: boolean;
@@ -146,7 +148,7 @@ function send(connection: Connection, bytes: Buffer): void {
 function probeClientId({ clientId, protoVer }: Pick<MqttBridgeOptions, 'clientId' | 'protoVer'>): string {
   const end = `-test-${randomBytes(3).toString('hex')}`;
   const begin = clientId ?? 'tidegate';
-  return `${protoVer < 5 ? cutText(begin, 23 - end.length) : begin}${end}`;
+  return `${protoVer !== 5 ? cutText(begin, 23 - end.length) : begin}${end}`;
 }
 
 export interface BrokerQuestion {
@@ -159,12 +161,14 @@ export interface BrokerQuestion {
   readonly signal: AbortSignal;
 }
 
+type LoginOptions = MqttBridgeOptions & { readonly protoVer: Version };
+
 /** A connection on which the remote has answered CONNECT. */
 interface Login {
   readonly connection: Connection;
   readonly answers: Answers;
   readonly connack: ConnackPacket;
-  readonly options: MqttBridgeOptions;
+  readonly options: LoginOptions;
   readonly clientId: string;
   readonly withoutBit: boolean;
 }
@@ -212,34 +216,46 @@ async function askStoredSession(question: BrokerQuestion, clientId: string): Pro
 /** The remote has sent no CONNACK. */
 class UnansweredLogin extends Error {}
 
-/** Logs in, once more without the bridge bit if the broker does not take it, and closes after `use`. */
+/** Logs in with the first form of CONNECT that the broker takes, and closes after `use`. */
 async function logIn<Result>(
   { dial, server, signal }: BrokerQuestion,
   options: MqttBridgeOptions,
   clientId: string,
   use: (login: Login) => Promise<Result>,
 ): Promise<Result> {
-  const version = options.protoVer;
   const { username, password } = credentialsOf(options, server, Date.now());
-  const bit = wantsBridgeBit(options);
-  for (let bridge = bit; ; bridge = false) {
+  const forms = connectForms(options);
+  for (let index = 0; ; index++) {
+    const form = forms[index];
+    const { version, bridgeBit } = form;
+    const hasLowerForm = index < forms.length - 1;
     const connection = await dial();
     const answers = new Answers(connection, version);
     const onAbort = (): void => answers.fail(new Error(PHRASES.timedOut));
     signal.addEventListener('abort', onAbort, { once: true });
     try {
       // No Maximum Packet Size, since a remote discards a waiting message that exceeds it [MQTT-3.1.2-25].
-      const connect = connectPacket({ ...options, username, password }, clientId, 0, bridge);
+      const connect = connectPacket({ ...options, username, password }, clientId, 0, form);
       send(connection, encodeConnect({ ...connect, will: null }));
       const connack = await answers.next(CONNACK).catch((error: unknown) => {
         if (answers.foreign !== null) throw new Error(answers.foreign);
-        if (bridge && !signal.aborted) return null;
+        if (hasLowerForm && !signal.aborted) return null;
         const reason = errorText(error);
         const doubt = certificateDoubt(remoteTarget(server, options), reason, Date.now());
-        throw new UnansweredLogin(unansweredText({ kind: 'closed', reason }, version, false, doubt));
+        throw new UnansweredLogin(unansweredText({ kind: 'closed', reason }, options, form, doubt));
       });
-      if (connack?.type !== CONNACK || (bridge && connack.reasonCode === 1)) continue;
-      return await use({ connection, answers, connack, options, clientId, withoutBit: bit && !bridge });
+      if (connack?.type !== CONNACK) continue;
+      const code = connack.reasonCode;
+      if (hasLowerForm && (version === 5 ? code !== 0 && mayBeVersion(code) : code === 1)) continue;
+      const withoutBit = version < 5 && !bridgeBit && forms.some((one) => one.bridgeBit);
+      return await use({
+        connection,
+        answers,
+        connack,
+        options: { ...options, protoVer: version },
+        clientId,
+        withoutBit,
+      });
     } finally {
       signal.removeEventListener('abort', onAbort);
       connection.end();
@@ -252,7 +268,7 @@ async function ask(question: BrokerQuestion, login: Login, isBridgesSession = fa
   const { publishTo } = question;
   const { connection, answers, connack, options, clientId, withoutBit } = login;
   const asksMore = question.options.cleanStart && !options.cleanStart;
-  const found = { clientId, withoutBit, asksMore, connack: connack.reasonCode };
+  const found = { clientId, version: options.protoVer, withoutBit, asksMore, connack: connack.reasonCode };
   if (connack.reasonCode !== 0) return { ...found, filters: [], publish: null };
   const filters = isBridgesSession ? untriedFilters(options) : await askFilters(connection, answers, options);
   if (filters.some(({ code }) => code === 'closes')) return { ...found, filters, publish: null };
@@ -274,16 +290,15 @@ function untriedFilters({ subscription }: MqttBridgeOptions): FilterAnswer[] {
 }
 
 /** One filter at a time, so that the one on which a broker closes the connection is known. */
-async function askFilters(
-  connection: Connection,
-  answers: Answers,
-  { subscription, protoVer: version, maxQos }: MqttBridgeOptions,
-): Promise<FilterAnswer[]> {
+async function askFilters(connection: Connection, answers: Answers, options: LoginOptions): Promise<FilterAnswer[]> {
+  const { subscription, protoVer: version, maxQos } = options;
+  const { subscribeIntervalMs } = dialectOf(options);
   const found: FilterAnswer[] = [];
   for (const [index, rule] of subscription.slice(0, MAX_FILTERS).entries()) {
     const { remoteTopic: filter, noLocal, retainAsPublished } = rule;
     if (isShared(filter)) found.push({ index, filter, code: 'shared' });
     if (filter === '' || isShared(filter)) continue;
+    if (index > 0 && subscribeIntervalMs > 0) await sleep(subscribeIntervalMs);
     const qos = rule.qos < maxQos ? rule.qos : maxQos;
     // No retained messages: only the SUBACK matters.
     const subscriptions = [{ topicFilter: filter, qos, noLocal, retainAsPublished, retainHandling: 2 as const }];

@@ -1,4 +1,4 @@
-// The retry policy for connections: which server to dial, when, and whether to identify as a bridge.
+// The retry policy for connections: which server to dial, when, and with which form of CONNECT.
 // Source: docs/concepts/mqtt-bridges.md.
 //
 // After an outage the delay grows to backoff_max. A server that locks the bridge out (lockout.ts) has a longer delay of
@@ -12,9 +12,10 @@ import { stampOf, tlsFiles } from '../../base/net/tls-source.ts';
 import { maskUrl } from '../../base/net/url.ts';
 import type { Connection, DialTarget } from '../../transport/transport.ts';
 import type { BridgeState, EndpointStatus } from '../bridge.ts';
-import { remoteTarget, wantsBridgeBit } from './connect.ts';
+import { type ConnectForm, remoteTarget } from './connect.ts';
 import type { ConnectionEnd } from './connection.ts';
 import { certificateDoubt } from './lockout.ts';
+import { Negotiation } from './negotiation.ts';
 import type { MqttBridgeOptions, MqttParts } from './options.ts';
 
 /** A connection that ends sooner than this does not reset the backoff. */
@@ -31,41 +32,9 @@ export interface DialEvents {
   undialled(state: 'retrying' | 'error', reason: string): void;
 }
 
-/**
- * Every how many attempts that end without CONNACK one goes without the bridge bit. Some brokers close on the bit, but
- * so does a load balancer without a backend; the bit is given up for good only when that has happened twice.
- */
-const PLAIN_EVERY = { untested: 3, accepted: 8, suspected: 2, refused: 1 } as const;
-
-/** Whether one server takes bit 0x80 of the protocol level. */
-class BridgeBit {
-  private state: keyof typeof PLAIN_EVERY;
-  private closes = 0;
-
-  constructor(wanted: boolean) {
-    this.state = wanted ? 'untested' : 'refused';
-  }
-
-  get set(): boolean {
-    return (this.closes + 1) % PLAIN_EVERY[this.state] !== 0;
-  }
-
-  opened(): void {
-    if (this.set) this.state = 'accepted';
-    else this.state = this.state === 'suspected' || this.state === 'refused' ? 'refused' : 'suspected';
-    this.closes = 0;
-  }
-
-  /** An attempt has ended without a session. */
-  failed(kind: ConnectionEnd['kind']): void {
-    if (kind === 'version') this.state = 'refused';
-    else if (kind === 'closed') this.closes++;
-  }
-}
-
 interface RemoteServer {
   readonly url: string;
-  readonly bit: BridgeBit;
+  readonly negotiation: Negotiation;
   readonly lockouts: Backoff;
   /** Monotonic time before which it is not dialled. */
   lockedUntilMs: number;
@@ -98,7 +67,7 @@ export class Reconnector {
     const urls = [options.server, ...options.hybridServers];
     this.servers = urls.map((url) => ({
       url,
-      bit: new BridgeBit(wantsBridgeBit(options)),
+      negotiation: new Negotiation(options),
       lockouts: new Backoff({ ...LOCKOUT, random: parts.random }),
       lockedUntilMs: 0,
       doubtedSinceMs: null,
@@ -112,9 +81,9 @@ export class Reconnector {
     return this.servers[this.index].url;
   }
 
-  /** Whether the current attempt identifies as a bridge. */
-  get bridgeBit(): boolean {
-    return this.servers[this.index].bit.set;
+  /** That of the current attempt. */
+  get form(): ConnectForm {
+    return this.servers[this.index].negotiation.form;
   }
 
   dial(): void {
@@ -168,28 +137,35 @@ export class Reconnector {
     if (certain || nowMs - server.doubtedSinceMs >= DOUBT_MS) server.lockedUntilMs = nowMs + server.lockouts.next();
   }
 
-  opened(): void {
-    this.openedMs = this.parts.clock.mono();
-    this.servers[this.index].bit.opened();
-    this.servers[this.index].lockouts.reset();
-    this.servers[this.index].doubtedSinceMs = null;
+  /** Returns false if the connection was only a trial (negotiation.ts). The next attempt is then scheduled. */
+  opened(): boolean {
+    const server = this.servers[this.index];
+    server.lockouts.reset();
+    server.doubtedSinceMs = null;
+    const stays = server.negotiation.opened();
+    if (stays) this.openedMs = this.parts.clock.mono();
+    else {
+      this.backoff.reset();
+      this.schedule(this.backoff.next());
+    }
+    return stays;
   }
 
   /**
    * Schedules the next attempt and returns its delay in ms.
-   * @param kind how the last one ended; null = it was not dialled
+   * @param end how the last one ended; null = it was not dialled
    * @param mended the cause is gone, so there is no reason to wait
    */
-  again(kind: ConnectionEnd['kind'] | null, mended = false): number {
-    const { openedMs, bridgeBit } = this;
+  again(end: Pick<ConnectionEnd, 'kind' | 'reasonCode'> | null, mended = false): number {
+    const { openedMs } = this;
     this.openedMs = null;
-    if (openedMs === null && kind !== null) this.servers[this.index].bit.failed(kind);
+    const stepsDown = openedMs === null && end !== null && this.servers[this.index].negotiation.failed(end);
     const livedMs = openedMs === null ? 0 : this.parts.clock.mono() - openedMs;
     const stable = mended || livedMs >= Math.max(STABLE_MS, this.options.backoffMaxMs);
-    if (stable) this.backoff.reset();
+    if (stable || (stepsDown && end?.kind === 'version')) this.backoff.reset();
     // A server that accepts and soon disconnects is treated like one that does not answer.
     if (stable) this.index = 0;
-    else if (!bridgeBit || this.bridgeBit) this.index = (this.index + 1) % this.servers.length;
+    else if (!stepsDown) this.index = (this.index + 1) % this.servers.length;
     return Math.round(this.schedule(this.backoff.next()));
   }
 

@@ -7,7 +7,7 @@
 import { type BackoffOptions, backoffMs } from '../../base/backoff.ts';
 import { Fifo } from '../../base/collections/fifo.ts';
 import { NOTICE_PACKET_ID } from '../../mqtt/codec/batch.ts';
-import { reasonText } from '../../mqtt/reason.ts';
+import { QUOTA_EXCEEDED, reasonText } from '../../mqtt/reason.ts';
 import { PUBLISH_IDS, type RemoteConnection } from './connection.ts';
 
 /** Ids are above PUBLISH_IDS, so they never collide with those of messages [MQTT-2.2.1-3]. */
@@ -18,6 +18,8 @@ const MOST_UNDERWAY = 256;
 const CLOSES = 2;
 /** A suspended request is tried again after this long, doubling: each try costs the connection. */
 const SUSPENSION = { firstMs: 600_000, maxMs: 32 * 600_000 } as const;
+/** A subscription that exceeds a quota is repeated: the quota may be a rate. */
+const OVER_QUOTA = { firstMs: 1000, maxMs: 600_000 } as const;
 /** A deadline doubles each time it is missed, up to this multiple of ack_timeout. */
 const MOST_TIMEOUTS = 32;
 /** How long messages wait for SUBACK beyond a round trip. A remote that never answers delays each connect by this. */
@@ -39,7 +41,7 @@ export interface RemoteRequest {
   send(connection: RemoteConnection, packetId: number): void;
   /** False once it is obsolete. */
   wanted(): boolean;
-  /** May be called again after `silent` and `closes`, because the request is repeated. */
+  /** May be called again after `silent`, `closes` and Quota Exceeded, because the request is repeated. */
   done(outcome: RequestOutcome): void;
 }
 
@@ -47,6 +49,8 @@ interface Attempt {
   readonly request: RemoteRequest;
   /** Deadlines that it has missed. */
   missed: number;
+  /** How often it has exceeded a quota. */
+  overQuota?: number;
   dueMs: number;
 }
 
@@ -66,8 +70,13 @@ export class Requests {
   private closes = 0;
   /** By `what`: closes on that request alone, and until when it is suspended. */
   private readonly offenders = new Map<string, { closes: number; untilMs: number }>();
+  private readonly intervalMs: number;
+  /** When the next SUBSCRIBE or UNSUBSCRIBE may be sent. */
+  private nextMs = Number.NEGATIVE_INFINITY;
 
-  constructor(timeoutMs: number, mono: () => number) {
+  /** @param intervalMs the least time between two such packets */
+  constructor(timeoutMs: number, mono: () => number, intervalMs = 0) {
+    this.intervalMs = intervalMs;
     this.timeout = { firstMs: timeoutMs, maxMs: MOST_TIMEOUTS * timeoutMs };
     this.mono = mono;
   }
@@ -130,6 +139,7 @@ export class Requests {
     if (connection === null) return;
     while (waiting.length > 0 && underway.size < (this.singly ? 1 : MOST_UNDERWAY)) {
       if (this.singly && !connection.fence()) return;
+      if (waiting.peek()?.request.publishes === false && this.mono() < this.nextMs) return;
       const attempt = waiting.shift();
       if (attempt?.request.wanted() === true) this.send(connection, attempt);
     }
@@ -138,8 +148,13 @@ export class Requests {
   }
 
   answered(packetId: number, reasonCode: number): void {
-    const request = this.remove(packetId)?.request;
-    if (request === undefined) return;
+    const attempt = this.remove(packetId);
+    if (attempt === undefined) return;
+    const { request, overQuota = 0 } = attempt;
+    if (reasonCode === QUOTA_EXCEEDED && !request.publishes) {
+      const dueMs = this.mono() + backoffMs(overQuota, OVER_QUOTA);
+      this.suspended.push({ request, missed: 0, overQuota: overQuota + 1, dueMs });
+    }
     this.offenders.delete(request.what);
     request.done(reasonCode);
   }
@@ -172,6 +187,7 @@ export class Requests {
     attempt.dueMs = this.mono() + backoffMs(attempt.missed, this.timeout);
     this.underway.set(packetId, attempt);
     if (attempt.request.publishes) this.publishing++;
+    else this.nextMs = this.mono() + this.intervalMs;
     attempt.request.send(connection, packetId);
   }
 

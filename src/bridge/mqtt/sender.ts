@@ -21,9 +21,10 @@ import type { Timer } from '../../base/clock.ts';
 import { Fifo } from '../../base/collections/fifo.ts';
 import { WINDOW_BYTES } from '../../base/flow/fair-backlog.ts';
 import { cutText } from '../../base/text/cut.ts';
+import { encodedPropertiesBytes } from '../../mqtt/codec/property.ts';
 import type { Message } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
-import { PUBACK, PUBCOMP, PUBREC, PUBREL } from '../../mqtt/packet-type.ts';
+import { PUBACK, PUBCOMP, PUBLISH, PUBREC, PUBREL } from '../../mqtt/packet-type.ts';
 import type { Properties } from '../../mqtt/property.ts';
 import { reasonText } from '../../mqtt/reason.ts';
 import { Delivery } from '../../queue/delivery.ts';
@@ -39,6 +40,7 @@ import {
 import { ProvenFeatures } from './features.ts';
 import { LEAST_UNREAD, LineLimit } from './line-limit.ts';
 import type { MqttBridgeOptions } from './options.ts';
+import { QOS2_IDS } from './stale-ids.ts';
 
 /** No further message is sent while those in flight are this large together, since they all stay in memory. */
 const INFLIGHT_BYTES = 8 * 1024 * 1024;
@@ -51,6 +53,8 @@ const LEAST_RESEND_MS = 1000;
 /** Each time that a message misses its deadline, the deadline doubles, but only this many times. */
 const MOST_DOUBLINGS = 3;
 const TOPIC_CHARACTERS = 200;
+/** The most that a PUBLISH has beside its topic, payload and stored properties. */
+const HEADER_BYTES = 18;
 
 const NOTHING = new Uint8Array(0);
 const EXPIRED: Obstacle = { reason: 'expired', text: null };
@@ -87,6 +91,7 @@ class Exchange implements RemoteMessage {
    */
   sinceMs = -1;
   resends = 0;
+  packetBytes = 0;
 
   constructor(delivery: Delivery, packetId: number) {
     this.delivery = delivery;
@@ -123,6 +128,8 @@ export class RemoteSender extends BridgeSender {
    * remote has kept its session, which is what this says.
    */
   private inherited = true;
+  /** The remote speaks MQTT 5, where it would announce a lower limit, or it may be mosquitto. */
+  private expectsQos2 = false;
   private readonly features = new ProvenFeatures();
   /** How often a message was the oldest in flight when time ran out. */
   private readonly timeouts = new WeakMap<Entry, number>();
@@ -136,6 +143,8 @@ export class RemoteSender extends BridgeSender {
   private gathering: Timer | null = null;
   private pacing: Timer | null = null;
   private trusting: Timer | null = null;
+  private readonly isUsed = (packetId: number): boolean =>
+    this.exchanges.has(packetId) || this.interrupted.has(packetId) || this.orphans.has(packetId);
 
   override get length(): number {
     return this.queue.depth - this.provisional.size;
@@ -164,6 +173,8 @@ export class RemoteSender extends BridgeSender {
     this.held = false;
     this.queue.online = true;
     this.limitLine();
+    this.staleIds.attach(resumed);
+    this.expectsQos2 = connection.version === 5 || discards;
     this.window.open(connection.receiveMaximum, connection.roundTripMs, discards);
     if (!resumed) {
       // The remote has lost its session, so these messages start again, and the store must know that too. If it still
@@ -288,12 +299,15 @@ export class RemoteSender extends BridgeSender {
   get ready(): boolean {
     const { queue } = this;
     if (!this.isClear || !this.dispatcher.flowing || !queue.accepting || queue.fullBy !== null) return false;
+    // The size of the message is not known here.
+    if (this.inflight > 0 && Number.isFinite(this.maxInflightBytes)) return false;
+    if (this.needsRelease(1)) return false;
     return this.hasRoom && this.admits(1) && (this.connection?.maximumQos !== 0 || this.passable);
   }
 
   /** Sends a QoS 1 message at once, and records it in the queue as sent. Call it only while `ready`. */
   sendNow(message: Message, envelope: Envelope): void {
-    const packetId = this.freeId();
+    const packetId = this.freeId(1);
     const exchange = this.begin(this.dispatcher.pass(message, envelope, packetId), packetId);
     const obstacle = this.events.shape(exchange.delivery.entry, exchange);
     if (obstacle === null) this.transmit(exchange);
@@ -318,6 +332,7 @@ export class RemoteSender extends BridgeSender {
       this.limit.wait();
       return false;
     }
+    if (entry.state === 'queued' && this.usesRange(entry.qos) && this.exchanges.size >= QOS2_IDS) return false;
     const first = pending.peek();
     if (first !== undefined)
       return first.commits > 0 && inflight + pending.length < Math.min(window.size, MOST_PENDING);
@@ -327,7 +342,7 @@ export class RemoteSender extends BridgeSender {
   send(delivery: Delivery, together: number): boolean {
     const { entry } = delivery;
     const resumed = this.isInSession(entry);
-    const exchange = this.begin(delivery, resumed ? entry.packetId : this.freeId());
+    const exchange = this.begin(delivery, resumed ? entry.packetId : this.freeId(entry.qos));
     const expired = entry.message.expiresAt > 0 && entry.message.expiresAt <= this.clock.steady();
     // An open QoS 2 exchange is finished even if its message has expired. The remote may hold the message: a PUBREL
     // would deliver it anyway, and without one it would occupy the remote's window for ever.
@@ -425,6 +440,19 @@ export class RemoteSender extends BridgeSender {
     return !window.isFull(inflight + this.requests.publishing) && window.admits(qos, inflight, this.unreleased);
   }
 
+  /** O(messages in flight), but only under a limit, which keeps them few. */
+  private fits(exchange: Exchange): boolean {
+    if (!Number.isFinite(this.maxInflightBytes)) return true;
+    let inflightBytes = 0;
+    for (const other of this.exchanges.values()) if (other.state === 'sent') inflightBytes += other.packetBytes;
+    const { topic, payloadStart, payloadEnd, properties } = exchange;
+    const propertyBytes = properties === null ? 0 : encodedPropertiesBytes(properties, PUBLISH);
+    return this.fitsInFlight(
+      inflightBytes,
+      HEADER_BYTES + Buffer.byteLength(topic) + propertyBytes + payloadEnd - payloadStart,
+    );
+  }
+
   /** Whether the rate limits delay the next message. If so, a timer calls pump() when it is due. */
   private isPaced(): boolean {
     const delayMs = this.window.paced ? this.window.delayMs() : 0;
@@ -449,7 +477,8 @@ export class RemoteSender extends BridgeSender {
       if (first.state === 'pending') {
         const qos = this.connection?.lower(first.qos) ?? 0;
         if (this.held || this.requests.isolating || first.commits > 0 || this.isPaced()) return;
-        if (qos > 0 && !this.admits(qos)) return;
+        if (!first.dup && this.awaitsRelease(qos)) return;
+        if (qos > 0 && !(this.admits(qos) && this.fits(first))) return;
       }
       pending.shift();
       if (first.state === 'pending') this.transmit(first);
@@ -475,11 +504,31 @@ export class RemoteSender extends BridgeSender {
       return;
     }
     exchange.state = 'sent';
+    exchange.packetBytes = size;
     exchange.dup = true;
     if (exchange.retain) this.retaining.set(exchange.topic, exchange);
     exchange.position ||= connection.written;
     this.setUnreleased(exchange, qos === 2);
     window.sent(qos, ++this.inflight);
+  }
+
+  /**
+   * Stale ids are released before the first new message, because only then are the ids of all stored exchanges known.
+   * That message may have QoS 1, which mosquitto also discards while such ids fill its window.
+   */
+  private needsRelease(qos: Qos): boolean {
+    if (!this.staleIds.isDue || qos === 0 || !this.usesRange(2) || this.queue.resending) return false;
+    return qos === 2 || sendsQos2(this.options);
+  }
+
+  /** Whether a new message has to wait until stale ids are released. Begins with that if it is due. */
+  private awaitsRelease(qos: Qos): boolean {
+    const { connection, staleIds, exchanges, interrupted, orphans } = this;
+    if (connection !== null && this.needsRelease(qos)) {
+      const isOurs = (id: number): boolean => exchanges.get(id)?.dup === true || interrupted.has(id) || orphans.has(id);
+      staleIds.release(connection, this.clock.mono(), isOurs);
+    }
+    return staleIds.isAwaited;
   }
 
   /** Sends PUBREL. If "received" is not on disk yet, it does nothing, and committed() calls it again. */
@@ -497,6 +546,7 @@ export class RemoteSender extends BridgeSender {
   acknowledged(type: number, packetId: number, reasonCode: number): void {
     // A SUBACK or UNSUBACK that carries a message's id says nothing about the message.
     if (type !== PUBACK && type !== PUBREC && type !== PUBCOMP) return;
+    if (type === PUBCOMP) this.staleIds.completed(packetId);
     const exchange = this.exchanges.get(packetId);
     if (exchange === undefined || !exchange.dup || exchange.state === 'provisional') {
       // We have no such exchange, but the remote holds a message under this id. Release it, or it would occupy the
@@ -595,6 +645,7 @@ export class RemoteSender extends BridgeSender {
     const { connection, options } = this;
     if (connection === null) return null;
     this.window.tick(nowMs, this.length);
+    this.staleIds.tick(nowMs);
     const resendMs = Math.max(LEAST_RESEND_MS, options.resendIntervalMs);
     let overdue: Exchange | null = null;
     let expired: Exchange | null = null;
@@ -647,10 +698,18 @@ export class RemoteSender extends BridgeSender {
 
   // ---- bookkeeping
 
-  private freeId(): number {
+  private freeId(qos: Qos): number {
+    const inRange = this.usesRange(qos) ? this.staleIds.next(this.isUsed) : null;
+    if (inRange !== null) return inRange;
     do this.lastId = (this.lastId % PUBLISH_IDS) + 1;
-    while (this.exchanges.has(this.lastId) || this.interrupted.has(this.lastId) || this.orphans.has(this.lastId));
+    while (this.isUsed(this.lastId));
     return this.lastId;
+  }
+
+  /** Whether a message gets an id of the range of stale-ids.ts. A remote without QoS 2 would close on their release. */
+  private usesRange(qos: Qos): boolean {
+    if (qos < 2 || this.options.cleanStart || this.connection?.maximumQos !== 2) return false;
+    return this.expectsQos2 || this.features.qos2;
   }
 
   /** Whether the remote's session may hold the entry under its packet id. */
@@ -756,6 +815,10 @@ export class RemoteSender extends BridgeSender {
     this.abandon(exchange);
     this.drop(exchange.delivery.entry, obstacle);
   }
+}
+
+function sendsQos2({ forwards }: MqttBridgeOptions): boolean {
+  return forwards.some(({ qos, maxQos = 2, conflate }) => (qos ?? 2) === 2 && maxQos === 2 && conflate !== true);
 }
 
 function reorders({ forwards }: MqttBridgeOptions): boolean {

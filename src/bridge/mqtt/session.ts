@@ -5,6 +5,7 @@
 // sections 4.1 and 4.3.3.
 import { Hold } from '../../mqtt/message.ts';
 import type { Journal, RestoredSession } from '../../store/store.ts';
+import type { StaleIds } from './stale-ids.ts';
 
 export type SessionJournal = Pick<
   Journal,
@@ -37,6 +38,8 @@ const NO_OPTIONS = {
 export class RemoteSession {
   /** The filters that the remote may have: each from its SUBSCRIBE until its UNSUBACK. */
   readonly filters: Set<string>;
+  /** Made by the first instance of the bridge, whose code is loaded late. */
+  staleIds: StaleIds | null = null;
   private readonly key: string;
   readonly journal: SessionJournal;
   private readonly inbound: Set<number>;

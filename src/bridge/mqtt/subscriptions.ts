@@ -1,39 +1,47 @@
 // Remote to local: subscribes at the remote broker by the `subscription` rules and publishes its messages locally.
 // Publishes as a local client, so permissions and limits apply. Source: docs/concepts/mqtt-bridges.md.
 
+import { remember } from '../../base/collections/bounded.ts';
 import type { Log } from '../../base/log/log.ts';
 import type { Cell, Metrics } from '../../base/metrics.ts';
 import type { LocalClient } from '../../broker/broker.ts';
 import { UNKNOWN_TIME } from '../../mqtt/arrival-time.ts';
 import { Hold, type Publication } from '../../mqtt/message.ts';
 import { type Deferred, failureLabel, type PublishOutcome } from '../../mqtt/outcome.ts';
-import type { Qos, SubscriptionRequest } from '../../mqtt/packet.ts';
+import type { Qos, SubscriptionRequest, Version } from '../../mqtt/packet.ts';
 import { UNSUBSCRIBE } from '../../mqtt/packet-type.ts';
 import { SUCCESS, TOPIC_NAME_INVALID } from '../../mqtt/reason.ts';
-import { isShared, parseShare } from '../../mqtt/topic.ts';
+import { isShared, matches, parseShare } from '../../mqtt/topic.ts';
 import { BRIDGE_METRICS, DROPS, type DropReason, RuleCounters } from '../counters.ts';
 import { Traced } from '../trace.ts';
 import type { SideChannel } from './channel.ts';
+import type { ConnectForm } from './connect.ts';
 import { subscribePacket } from './connect.ts';
 import type { RemoteMessage } from './connection.ts';
 import { CopyFilter, identifierOf } from './copies.ts';
-import { type BridgeTrail, EchoFilter } from './loops.ts';
+import { Echoes } from './echoes.ts';
+import type { BridgeTrail } from './loops.ts';
 import type { MqttBridgeOptions, MqttParts, MqttSubscription } from './options.ts';
 import type { LocalSide } from './receiver.ts';
 import { outcomeText, type RequestOutcome, type Requests } from './requests.ts';
 import { forResponder, type ReturnPath } from './responses.ts';
 import type { RemoteSession, Takers } from './session.ts';
-import { TopicMapper } from './topic.ts';
+import { mappedFilter, TopicMapper } from './topic.ts';
 import { Transparent } from './transparent.ts';
+
+const MAX_RETAINED_TOPICS = 100_000;
+
+type RetainOptions = Pick<MqttSubscription, 'retainAsPublished' | 'retainHandling'>;
+const MIRRORED: RetainOptions = { retainAsPublished: true, retainHandling: 0 };
 
 class SubscriptionRule {
   readonly options: MqttSubscription;
   readonly counters: RuleCounters;
   readonly mapper: TopicMapper;
+  /** Matches the topics on which it publishes. */
+  readonly localFilter: string;
   /** Why the remote broker did not grant it; null = granted, or not known yet. */
   refused: string | null = null;
-  /** MQB-RETAINED has been logged for it. */
-  isNamed = false;
 
   constructor(index: number, options: MqttSubscription, name: string, metrics: Metrics) {
     this.options = options;
@@ -41,6 +49,7 @@ class SubscriptionRule {
     const { remoteTopic, localTopic: target, prefix, suffix } = options;
     const filter = parseShare(remoteTopic)?.topicFilter ?? remoteTopic;
     this.mapper = new TopicMapper({ filter, target, prefix, suffix });
+    this.localFilter = mappedFilter({ filter, target, prefix, suffix });
   }
 }
 
@@ -61,10 +70,16 @@ export class Subscriptions implements LocalSide, ReturnPath {
   private readonly transparent: Transparent | null;
   private readonly copies = new CopyFilter();
   private readonly traced = new Traced();
-  /** Set while the remote sends the bridge's own messages back. */
-  private echoes: EchoFilter | null = null;
-  /** The connection has the bridge bit, with which a remote leaves RETAIN set, as with Retain As Published. */
-  private hasBridgeBit = false;
+  private readonly echoes: Echoes;
+  /** That of the latest connection. */
+  private version: Version;
+  /** The remote topics that have come with RETAIN, if the remote may clear it on their updates. */
+  private readonly retainedTopics = new Map<string, true>();
+  /**
+   * With Retain As Published, a new message has RETAIN too. A subscription fetches one value a topic, so only the
+   * first since the latest SUBSCRIBE can be old. These are the remote and local topics that have had their first.
+   */
+  private readonly fetchedTopics = new Map<string, true>();
   private client: LocalClient | null = null;
   /** The latest request for each filter that the remote has not granted yet. */
   private readonly ungranted = new Map<string, SubscriptionRequest>();
@@ -89,6 +104,8 @@ export class Subscriptions implements LocalSide, ReturnPath {
     this.trail = trail;
     this.session = session;
     this.forwards = forwards;
+    this.echoes = new Echoes(requests, () => parts.clock.mono(), trail.mark);
+    this.version = options.protoVer ?? 5;
     this.labels = { bridge: options.name, type: 'mqtt' };
     this.source = `mqtt:${options.name}`;
     this.unmatched = parts.metrics.cell(BRIDGE_METRICS.unmatched, this.labels);
@@ -97,8 +114,8 @@ export class Subscriptions implements LocalSide, ReturnPath {
 
   /** One Subscription Identifier for all rules cannot tell them apart either. */
   get firstMatch(): boolean {
-    const { firstMatch, protoVer, subProperties } = this.options;
-    return firstMatch === true || (protoVer === 5 && subProperties.identifier !== null);
+    const { firstMatch, subProperties } = this.options;
+    return firstMatch === true || (this.version === 5 && subProperties.identifier !== null);
   }
 
   start(client: LocalClient): void {
@@ -121,25 +138,28 @@ export class Subscriptions implements LocalSide, ReturnPath {
       this.unsubscribe(rule.remoteTopic);
       this.transparent?.renew(rule.remoteTopic);
     }
-    if (online) this.subscribeAll(false);
+    if (!online) return;
+    this.subscribeAll(false);
+    this.echoes.review(options);
   }
 
   /**
    * Called on connect.
    * @param resumed the remote still has the earlier subscriptions
-   * @param echoing it will send the bridge's own messages back, although it should not
    */
-  attach(resumed: boolean, echoing: boolean, hasBridgeBit: boolean): void {
-    this.hasBridgeBit = hasBridgeBit;
-    this.echoes = echoing ? (this.echoes ?? new EchoFilter()) : null;
-    this.echoes?.opened(resumed, this.parts.clock.mono());
+  attach(form: ConnectForm, url: string, resumed: boolean): void {
+    // Subscriptions of another version lack the options of this one.
+    if (form.version !== this.version) this.subscribed = false;
+    this.version = form.version;
+    this.echoes.attach(this.options, form, url, resumed);
     this.subscribeAll(resumed && this.subscribed && this.ungranted.size === 0);
+    this.echoes.review(this.options);
     // Filters that a rule already covers are skipped.
     const ruled = (topicFilter: string): boolean => this.rules.some((rule) => rule.options.remoteTopic === topicFilter);
     this.removed = new Set([...this.session.filters].filter((topicFilter) => !ruled(topicFilter)));
     const ruleFilters = (): [string, Qos][] => this.options.subscription.map((rule) => [rule.remoteTopic, rule.qos]);
     this.transparent?.attach({
-      alignWith: this.options.protoVer === 5 ? ruleFilters : undefined,
+      alignWith: this.version === 5 ? ruleFilters : undefined,
       subscribe: (topicFilter: string, qos: Qos, retainHandling: 0 | 1) => {
         if (ruled(topicFilter)) return;
         const request = { topicFilter, qos, noLocal: true, retainAsPublished: true, retainHandling };
@@ -159,35 +179,44 @@ export class Subscriptions implements LocalSide, ReturnPath {
   detach(wasOpen: boolean): void {
     if (!wasOpen || this.options.protoVer === 3) this.subscribed = false;
     this.transparent?.detach();
+    this.echoes.detach();
   }
 
   tick(nowMs: number): void {
-    this.echoes?.tick(nowMs);
+    this.echoes.tick(nowMs);
   }
 
   // ---- messages
 
   /** Notes a message to the remote, whose echo must not be published. */
-  sent({ topic, payload, payloadStart, payloadEnd }: RemoteMessage): void {
-    if (this.echoes === null) return;
+  sent(message: RemoteMessage): void {
+    if (!this.echoes.isWatching) return;
+    const { topic } = message;
     const wanted = this.ruleFor(topic) ?? (topic.includes('.') ? this.ruleFor(topic.replaceAll('.', '/')) : null);
-    if (wanted !== null || this.transparent?.wants(topic) === true)
-      this.echoes.sent(topic, payload, payloadStart, payloadEnd);
+    if (wanted !== null || this.transparent?.wants(topic) === true) this.echoes.sent(message);
   }
 
   receive(publication: Publication, identifiers: readonly number[] | null, takers: Takers | null): number | Deferred {
-    const { topic, buffer, payloadStart, payloadEnd } = publication;
+    const { topic } = publication;
     this.hold = null;
-    if (this.channel?.take(publication) === true) return SUCCESS;
-    if (this.echoes?.isEcho(topic, buffer, payloadStart, payloadEnd) === true) {
+    if (this.channel?.take(publication) === true || this.echoes.isTest(publication)) return SUCCESS;
+    if (this.echoes.isEcho(publication)) {
       this.count(topic, 'loop');
       return SUCCESS;
     }
-    const copy = this.transparent !== null && identifiers?.length === 1 ? this.copyOf(topic, identifiers[0]) : null;
+    const copy = identifiers?.length === 1 && this.mayHaveCopies(topic) ? this.copyOf(topic, identifiers[0]) : null;
     if (copy !== null && this.copies.absorb(publication, copy)) return SUCCESS;
     const code = this.route(publication, identifiers, takers);
     if (copy !== null && code === SUCCESS) this.copies.published(publication, copy);
     return code;
+  }
+
+  private mayHaveCopies(topic: string): boolean {
+    if (this.transparent !== null) return true;
+    if (this.options.protoVer !== null || this.rules.length < 2) return false;
+    let count = 0;
+    for (const { mapper } of this.rules) if (mapper.matches(topic)) count++;
+    return count > 1;
   }
 
   /**
@@ -205,7 +234,7 @@ export class Subscriptions implements LocalSide, ReturnPath {
     identifiers: readonly number[] | null,
     takers: Takers | null,
   ): number | Deferred {
-    const { topic, buffer, payloadStart, payloadEnd, properties, retain } = publication;
+    const { topic, buffer, payloadStart, payloadEnd, properties } = publication;
     const identified = identifiers === null ? null : this.byIdentifiers(publication, identifiers, takers);
     if (identified !== null) return identified;
     // A kept session may hold messages with the identifiers of an earlier list of rules.
@@ -213,7 +242,7 @@ export class Subscriptions implements LocalSide, ReturnPath {
     if (rule !== null) return this.accept(rule, publication);
     if (this.transparent?.wants(topic) === true) {
       this.traced.take('keep', buffer, payloadStart, payloadEnd, properties);
-      const outcome = this.publish(topic, publication, retain, true);
+      const outcome = this.publish(topic, publication, this.retains(publication, true), MIRRORED);
       return outcome.kind === 'accepted' ? SUCCESS : outcome.kind === 'later' ? outcome : outcome.reasonCode;
     }
     this.unmatched.value++;
@@ -288,7 +317,8 @@ export class Subscriptions implements LocalSide, ReturnPath {
     const { traced } = this;
     traced.take(options.trace ?? 'keep', buffer, payloadStart, payloadEnd, properties);
     const bytes = traced.end - traced.start;
-    const outcome = this.publish(topic, publication, options.retain ?? publication.retain, options.retainAsPublished);
+    const retain = options.retain ?? this.retains(publication, options.retainAsPublished);
+    const outcome = this.publish(topic, publication, retain, options);
     if (outcome.kind === 'later') return outcome;
     counters.matched.value++;
     if (outcome.kind === 'rejected') {
@@ -297,27 +327,29 @@ export class Subscriptions implements LocalSide, ReturnPath {
     }
     counters.forwarded.value++;
     counters.bytes.value += bytes;
-    if (publication.retain && bytes > 0 && !rule.isNamed) this.warnOfStaleValue(rule, topic);
     return SUCCESS;
   }
 
   /**
-   * A remote sets RETAIN on the values that it sends for a new subscription, but clears it on their updates. Those are
-   * then delivered here and not stored, so later subscribers would get the first value for ever.
+   * A remote sets RETAIN on the values that it sends for a new subscription, but may clear it on their updates. These
+   * get the flag back, or later local subscribers would get the first value for ever. The bridge bit is no help here:
+   * NanoMQ and aedes accept it, and clear the flag all the same.
    */
-  private warnOfStaleValue(rule: SubscriptionRule, topic: string): void {
-    const { retain, retainAsPublished } = rule.options;
-    const isFive = this.options.protoVer === 5;
-    if ((retain ?? null) !== null || (isFive ? retainAsPublished : this.hasBridgeBit)) return;
-    // With mqtt.retain_available off, nothing was stored. A rewrite may have stored it under another topic.
-    const holds = (filter: string): boolean => !this.parts.broker.retained?.(filter)[Symbol.iterator]().next().done;
-    if (!holds(topic) && !holds('#')) return;
-    rule.isNamed = true;
-    const key = `bridges.mqtt.${this.options.name}.subscription[${this.rules.indexOf(rule)}]`;
-    const hint = isFive
-      ? `set ${key}.retain_as_published = true`
-      : `set proto_ver = 5 and ${key}.retain_as_published = true, or retain = true if all its messages are state`;
-    this.parts.log('warn', 'MQB-RETAINED', { bridge: this.options.name, topic, hint });
+  private retains({ topic, retain }: Publication, asPublished: boolean): boolean {
+    const { retainedTopics } = this;
+    if (this.version === 5 && asPublished) return retain;
+    if (!retain) return retainedTopics.size > 0 && retainedTopics.has(topic);
+    remember(retainedTopics, topic, true, MAX_RETAINED_TOPICS);
+    return true;
+  }
+
+  /** Nothing keeps these values up to date any more, and the next subscriber would get them before the remote's. */
+  private forgetMirrored(topicFilter: string): void {
+    const { broker } = this.parts;
+    for (const { topic, origin } of [...(broker.retained?.(topicFilter) ?? [])]) {
+      if (origin.bridge !== this.source || this.transparent?.wants(topic) === true) continue;
+      if (!this.rules.some(({ localFilter }) => matches(localFilter, topic))) broker.forgetRetained?.(topic);
+    }
   }
 
   private drop(counters: RuleCounters, reason: DropReason, topic: string, reasonCode: number): number {
@@ -327,18 +359,22 @@ export class Subscriptions implements LocalSide, ReturnPath {
     return reasonCode;
   }
 
-  /** Publishes the contents of `traced`. `asPublished`: the subscription has asked for Retain As Published. */
-  private publish(topic: string, from: Publication, retain: boolean, asPublished: boolean): PublishOutcome {
+  /** Publishes the contents of `traced`. `asked`: the options of the subscription. */
+  private publish(topic: string, from: Publication, retain: boolean, asked: RetainOptions): PublishOutcome {
     const { qos, delayMs } = from;
     const { client, options } = this;
     if (client === null) return { kind: 'later', reason: 'stopped', reasonCode: 0x80, ready: null };
     const { bytes, start, end } = this.traced;
     const properties = forResponder(this.traced.properties, this.forwards);
-    const marked = options.loopGuard && options.protoVer === 5 ? this.trail.marked(properties) : properties;
-    // Otherwise RETAIN marks a value that the remote has had for an unknown time.
-    const arrived = !from.retain || (asPublished && options.protoVer === 5) ? null : UNKNOWN_TIME;
+    const marked = options.loopGuard && this.version === 5 ? this.trail.marked(properties) : properties;
+    const key = from.retain && this.version === 5 && asked.retainAsPublished ? `${from.topic}\0${topic}` : null;
+    const isUpdate = key !== null && (asked.retainHandling === 2 || this.fetchedTopics.has(key));
+    // Otherwise RETAIN may mark a value that the remote has had for an unknown time.
+    const arrived = !from.retain || isUpdate ? null : UNKNOWN_TIME;
     const outcome = client.publish(topic, bytes, start, end, qos, retain, marked, delayMs, false, arrived);
-    if (outcome.kind === 'accepted') this.also(outcome.hold);
+    if (outcome.kind !== 'accepted') return outcome;
+    if (key !== null && !isUpdate) remember(this.fetchedTopics, key, true, MAX_RETAINED_TOPICS);
+    this.also(outcome.hold);
     return outcome;
   }
 
@@ -370,7 +406,10 @@ export class Subscriptions implements LocalSide, ReturnPath {
       // A session keeps nothing at QoS 0: only the retained messages tell what has changed meanwhile.
       if (kept && !(options.stored ?? qos === 0)) continue;
       const noLocal = options.noLocal && !isShared(topicFilter); // [MQTT-3.8.3-4]
-      this.subscribe({ topicFilter, qos, noLocal, retainAsPublished, retainHandling }, identifier ?? index + 1);
+      // Without proto_ver, the version must not decide which rules apply. So the identifier names none, the first
+      // matching rule takes the message as with 3.1.1, and copies.ts takes its copies.
+      const own = this.options.protoVer === null ? identifierOf(topicFilter) : index + 1;
+      this.subscribe({ topicFilter, qos, noLocal, retainAsPublished, retainHandling }, identifier ?? own);
     }
   }
 
@@ -384,10 +423,11 @@ export class Subscriptions implements LocalSide, ReturnPath {
       send: (connection, packetId) => {
         if (!this.session.filters.has(topicFilter)) this.copies.forget(topicFilter);
         this.session.subscribing(topicFilter);
-        if (request.retainHandling !== 2 || this.options.protoVer < 5) this.parts.fetching?.(this.source);
+        this.fetchedTopics.clear();
+        if (request.retainHandling !== 2 || this.version < 5) this.parts.fetching?.(this.source);
         const lowered = { ...request, qos: Math.min(request.qos, this.options.maxQos) as Qos };
         const told = connection.identifiersAvailable ? identifier : 0;
-        connection.send(subscribePacket(this.options, packetId, lowered, told));
+        connection.send(subscribePacket(this.options, connection.version, packetId, lowered, told));
       },
       wanted: () => this.ungranted.get(topicFilter) === request,
       done: (outcome) => this.answered(request, outcome),
@@ -396,6 +436,8 @@ export class Subscriptions implements LocalSide, ReturnPath {
 
   private answered(request: SubscriptionRequest, outcome: RequestOutcome): void {
     const { topicFilter } = request;
+    // Messages that waited in the session may have come since the SUBSCRIBE.
+    this.fetchedTopics.clear();
     const refused = typeof outcome === 'number' && outcome < 0x80 ? null : outcomeText(outcome);
     for (const rule of this.rules) if (rule.options.remoteTopic === topicFilter) rule.refused = refused;
     if (refused !== null)
@@ -406,6 +448,7 @@ export class Subscriptions implements LocalSide, ReturnPath {
   private unsubscribe(topicFilter: string): void {
     this.ungranted.delete(topicFilter);
     this.removed.add(topicFilter);
+    if (this.transparent !== null) this.forgetMirrored(topicFilter);
     this.requests.submit({
       what: `the end of the subscription to ${JSON.stringify(topicFilter)}`,
       publishes: false,

@@ -104,6 +104,16 @@ export function mapTopic(mapping: TopicMapping, topic: string): string | null {
   return named(prefix + (target === '' ? topic : fillTarget(filter, target, topic)) + suffix);
 }
 
+/** A filter that matches every result of the mapping, and perhaps more. A fallback topic is not covered. */
+export function mappedFilter({ filter, target, prefix, suffix }: TopicMapping): string {
+  const pattern = levels(prefix + (target === '' ? filter : fillTarget(filter, target, filter)) + suffix);
+  const open = pattern.findIndex((level) => /#|\{json:/.test(level));
+  // If '#' stands for no level, a suffix joins the level before it.
+  const end = open < 0 ? undefined : open > 0 && /#./.test(pattern[open]) ? open - 1 : open;
+  const fixed = pattern.slice(0, end).map((level) => (level.includes('+') ? '+' : level));
+  return (open < 0 ? fixed : [...fixed, '#']).join('/');
+}
+
 function fillTarget(filter: string, target: string, topic: string): string {
   const all = captures(filter, topic);
   const hasTail = filter.endsWith('#');

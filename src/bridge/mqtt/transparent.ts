@@ -86,19 +86,20 @@ export class Transparent {
       const before = wanted.get(topicFilter);
       if (before === undefined || before < qos) wanted.set(topicFilter, qos);
     }
-    for (const topicFilter of [...known.keys()]) {
-      if (wanted.has(topicFilter)) continue;
+    const gone = [...known.keys()].filter((topicFilter) => !wanted.has(topicFilter));
+    for (const topicFilter of gone) {
       known.delete(topicFilter);
       this.mirrored.delete(topicFilter);
-      sink.unsubscribe(topicFilter);
     }
+    for (const topicFilter of wanted.keys()) if (!known.has(topicFilter)) this.mirrored.add(topicFilter);
+    // Only now, because the sink asks which topics are still wanted.
+    for (const topicFilter of gone) sink.unsubscribe(topicFilter);
     const aligned = sink.alignWith === undefined ? wanted : alignQos([...wanted, ...sink.alignWith()]);
     for (const [topicFilter, own] of wanted) {
       const asked = aligned.get(topicFilter) ?? own;
       const before = all ? undefined : known.get(topicFilter);
       if (before?.own === own && before.asked === asked) continue;
       known.set(topicFilter, { own, asked });
-      this.mirrored.add(topicFilter);
       // Following the QoS of another filter must not fetch the retained messages again.
       sink.subscribe(topicFilter, asked, before?.own === own ? 1 : 0);
     }

@@ -173,6 +173,8 @@ export interface Router {
   memberCount(topicFilter: string): number;
   /** Unexpired retained messages that match, lazily; the store may change meanwhile. */
   retained(topicFilter: string): IterableIterator<Message>;
+  /** Removes one retained message, as an empty retained publish would. */
+  forget(topic: string): boolean;
   /** Whether a message found earlier is still its topic's value: not replaced, removed or expired. */
   isRetained(message: Message): boolean;
   /**

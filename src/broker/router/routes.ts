@@ -308,7 +308,6 @@ export class Routes implements Router {
     if (this.topics.rotate()) this.version++;
   }
 
-  /** Removes one retained message, as an empty retained publish would. */
   forget(topic: string): boolean {
     const removed = this.store.delete(topic);
     if (removed && this.journal.durable) this.journal.retainedDelete(topic);

@@ -30,7 +30,7 @@ export class Session implements OutboxOwner {
   origin: Origin;
   version: Version;
   cleanStart: boolean;
-  /** The client declared itself a bridge, which implies No Local and Retain As Published. */
+  /** The client declared itself a bridge. Before 5.0, that implies No Local and Retain As Published. */
   bridge = false;
   keepAlive = 0;
   /** Seconds; NEVER = does not end. */

@@ -215,10 +215,7 @@ bridges.mqtt.central {
 
   # Publish local topics under plants/edge-1 at the broker, and receive commands from there.
   forwards     = [ { local_topic = "sensor/#", remote_topic = "plants/edge-1/sensor/#", qos = 1 } ]
-  # With retain_as_published, a value that is retained at the broker stays up to date here.
-  subscription = [
-    { remote_topic = "plants/edge-1/set/#", local_topic = "set/#", qos = 1, retain_as_published = true }
-  ]
+  subscription = [ { remote_topic = "plants/edge-1/set/#", local_topic = "set/#", qos = 1 } ]
 }
 
 log { level = info }
@@ -309,14 +306,6 @@ const RULES = `
   forwards     = [ { local_topic = "sensor/#", remote_topic = "plants/edge-1/sensor/#", qos = 1 } ]
   subscription = [ { remote_topic = "plants/edge-1/set/#", local_topic = "set/#", qos = 1 } ]`;
 
-/** For the presets that speak MQTT 5. */
-const RULES_5 = `
-  forwards     = [ { local_topic = "sensor/#", remote_topic = "plants/edge-1/sensor/#", qos = 1 } ]
-  # With retain_as_published, a value that is retained at the broker stays up to date here.
-  subscription = [
-    { remote_topic = "plants/edge-1/set/#", local_topic = "set/#", qos = 1, retain_as_published = true }
-  ]`;
-
 const CERTIFICATE = `
   ssl {
     # The certificate and key of this gateway: remove the # once they are there.
@@ -340,7 +329,7 @@ const UPLINKS = {
     server: 'tls+mqtt-tcp://aws-endpoint.example.org:8883',
     keys: `  # The name of the thing. Its policy must allow this id, the topics below, and RETAIN if you use it.
   clientid = "edge-1"
-${CERTIFICATE}${RULES_5}`,
+${CERTIFICATE}${RULES}`,
     todo: 'server, clientid, certfile, keyfile, topics',
   },
   'azure-iot-hub': {
@@ -363,7 +352,7 @@ ${CERTIFICATE}${RULES_5}`,
     keys: `  clientid = "edge-1"
   # The authentication name of the client in the namespace.
   username = "edge-1"
-${CERTIFICATE}${RULES_5}`,
+${CERTIFICATE}${RULES}`,
     todo: 'server, clientid, username, certfile, keyfile, topics',
   },
   rabbitmq: {

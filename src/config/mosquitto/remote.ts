@@ -129,7 +129,9 @@ const VERSIONS: ReadonlyMap<string, number> = new Map([
 
 function placeClient({ settings, at, name }: BridgeDraft, block: BlockNode, hostname: string, report: Report): void {
   const version = settings.line('bridge_protocol_version');
-  if (version !== undefined) {
+  // mosquitto's default, which ours is not.
+  if (version === undefined) put(block, 'proto_ver', 4, at);
+  else {
     const number = VERSIONS.get(words(version.value)[0]);
     if (number === undefined) report.invalid(version.at, version.key, 'mqttv31, mqttv311 or mqttv50 expected');
     else put(block, 'proto_ver', number, version.at);
@@ -195,6 +197,8 @@ function placeSession({ settings, at }: BridgeDraft, block: BlockNode, global: S
   const narrow = inflight > 0 && inflight < INFLIGHT ? global.line('max_inflight_messages') : undefined;
   carry(narrow, block, 'max_inflight', inflight);
   tell(narrow, report, 'limits what a bridge sends; mosquitto also discards incoming QoS 2 messages beyond it');
+  // mosquitto asks for no expiry interval, while a bridge of ours with a client id would keep its session.
+  if (speaksFive(settings) && !startsClean(settings)) put(block, 'conn_properties.session_expiry_interval', 0, at);
   for (const key of ['receive_maximum', 'session_expiry_interval'])
     carry(settings.line(`bridge_${key}`), block, `conn_properties.${key}`, number(`bridge_${key}`));
 }

@@ -161,6 +161,5 @@ function subscriptionOf(topic: BridgeTopic, settings: Settings, global: Settings
   // A clean session subscribes at each connect anyway.
   if (!startsClean(settings)) put(rule, 'stored', true, topic.at);
   carry(global.when('retain_available', false), rule, 'retain', false);
-  if (speaksFive(settings)) put(rule, 'retain_as_published', true, topic.at);
   return rule;
 }

@@ -159,8 +159,12 @@ export function digit<const N extends number>(
 }
 
 /** Whole seconds, in MQTT's form: a bare number that is shown as it is written. */
-export function seconds(options: Common<number> & Range & { readonly default: number }): Key<Quantity<'Seconds'>> {
-  return counted(int({ ...options, unit: 's' }), 'Seconds');
+export function seconds(options: Common<number> & Range & { readonly default: null }): Key<Quantity<'Seconds'> | null>;
+export function seconds(options: Common<number> & Range & { readonly default: number }): Key<Quantity<'Seconds'>>;
+export function seconds(
+  options: Common<number> & Range & { readonly default: number | null },
+): Key<Quantity<'Seconds'> | null> {
+  return counted(int({ ...options, unit: 's' } as IntOptions), 'Seconds');
 }
 
 /** Tags `key` with the unit suffix of its code name. */

@@ -105,13 +105,14 @@ export function presetDefaults(type: string): Readonly<Record<string, Readonly<R
   );
 }
 
-/** Wraps the key of an MQTT bridge to apply the defaults of the preset it names. */
+/** Wraps the key of an MQTT bridge to apply the defaults that follow from its preset and its client id. */
 export function withRemotePreset<T>(key: Key<T>): Key<T> {
   return {
     ...key,
     read(node, path, sink) {
+      if (node.kind !== 'block') return key.read(node, path, sink);
       const name = presetOf(node, REMOTE_PRESETS);
-      return key.read(name === null || node.kind !== 'block' ? node : remoteFilled(node, name), path, sink);
+      return key.read(name === null ? withKeptSession(node) : remoteFilled(node, name), path, sink);
     },
   };
 }
@@ -119,6 +120,19 @@ export function withRemotePreset<T>(key: Key<T>): Key<T> {
 /** Seconds; the most that AWS IoT Core and Event Grid grant by default. */
 const SESSION_EXPIRY = '3600';
 const WITHOUT_SYS = ['aws-iot', 'azure-event-grid'];
+
+/**
+ * Commands must outlast an outage. The rules still fetch the retained values at each connect, as in a clean session,
+ * because a session does not hold those that were published at QoS 0.
+ */
+function withKeptSession(node: BlockNode): BlockNode {
+  if (textOf(node, 'clientid') === '' || textOf(node, 'clean_start') !== '') return node;
+  const fields = new Map(node.fields);
+  fields.delete('clean_start');
+  return withRuleDefaults(withDefaults({ ...node, fields }, { clean_start: 'false' }), 'subscription', {
+    stored: 'true',
+  });
+}
 
 function remoteFilled(node: BlockNode, name: string): BlockNode {
   let whole = withDefaults(node, REMOTE_PRESETS[name]);
@@ -150,14 +164,19 @@ function filled(node: BlockNode, preset: Preset, known: object): BlockNode {
   const spool = whole.fields.get('spool')?.value;
   if (preset.queue !== undefined && !(spool?.kind === 'scalar' && parseSize(spool.text) === 0))
     whole = withInner(whole, 'queue', preset.queue);
-  const fields = new Map(whole.fields);
-  for (const rules of ['forwards', 'subscription'] as const) {
-    const member = fields.get(rules);
-    if (member?.value.kind !== 'list') continue;
-    const items = member.value.items.map((item) => withDefaults(item, preset[rules]));
-    fields.set(rules, { ...member, value: { ...member.value, items } });
-  }
-  return { ...whole, fields };
+  return withRuleDefaults(withRuleDefaults(whole, 'forwards', preset.forwards), 'subscription', preset.subscription);
+}
+
+/** Applies defaults to each rule of the list `name`. A single rule may be written without brackets. */
+function withRuleDefaults(node: BlockNode, name: string, defaults: Readonly<Record<string, string>>): BlockNode {
+  const member = node.fields.get(name);
+  if (member === undefined) return node;
+  const rules = member.value;
+  const value =
+    rules.kind === 'list'
+      ? { ...rules, items: rules.items.map((item) => withDefaults(item, defaults)) }
+      : withDefaults(rules, defaults);
+  return { ...node, fields: new Map(node.fields).set(name, { ...member, value }) };
 }
 
 /** Applies defaults to the block `name`, which is created if it is missing. */

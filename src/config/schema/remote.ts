@@ -17,7 +17,8 @@ import { ALWAYS, anyOf, demanding, guarding, is, isNot, isSet, isUnset, never, w
 
 const HEX = /^(?:[0-9a-f]{2}){1,256}$/i;
 const BASE64 = /^[A-Za-z0-9+/]{16,}={0,2}$/;
-const MQTT_5 = is('proto_ver', 5);
+const EXPIRY = 'conn_properties.session_expiry_interval';
+const MQTT_5 = where<number | null>('proto_ver', 'with proto_ver = 3 or 4', (version) => (version ?? 5) === 5);
 const isSecure = (server: string): boolean => /^(?:tls\+|mqtts:|wss:|mqtt-quic:)/.test(server);
 const SECURE_SERVER = where(
   'server',
@@ -28,10 +29,11 @@ const IN_CLEAR = 'everything would be sent in clear; change the scheme of server
 const CERTIFICATES = isUnset('psk');
 const VERIFIES = [CERTIFICATES, guarding(is('verify_peer', true))];
 const ALWAYS_ON = never('here: it is always on');
-/** Under MQTT 5, a session without an expiry interval ends with its connection. */
-const KEEPS_SESSION = anyOf('with proto_ver = 5 and without conn_properties.session_expiry_interval', [
+/** Under MQTT 5, a session with the expiry interval 0 ends with its connection (bridge/mqtt/connect.ts). */
+const KEEPS_SESSION = anyOf('with proto_ver = 5 and a session_expiry_interval of 0, its default without a clientid', [
   isNot('proto_ver', 5),
-  isSet('conn_properties.session_expiry_interval'),
+  isSet(EXPIRY),
+  { unmet: '', holds: (scope) => isSet('clientid').holds(scope) && isUnset(EXPIRY).holds(scope) },
 ]);
 
 function checkInterface(name: string): string | null {
@@ -101,11 +103,13 @@ export const MQTT_SUBSCRIPTION = block(
     retain: flag({ default: null, text: 'RETAIN flag; absent = as received.', example: false, when: ALWAYS }),
     stored: flag({
       default: null,
-      text: 'Subscribe again in a kept session too, to get the retained messages. Absent = only at QoS 0.',
+      text:
+        'Subscribe again in a kept session too, to get the retained messages. ' +
+        'Absent = at QoS 0, or if the bridge has neither clean_start nor a preset.',
       example: true,
       when: is('clean_start', false),
     }),
-    retain_as_published: flag({ default: false, text: 'Retain As Published (MQTT 5).', when: MQTT_5 }),
+    retain_as_published: flag({ default: true, text: 'Retain As Published (MQTT 5).', when: MQTT_5 }),
     retain_handling: digit([0, 1, 2], { default: 0, text: 'Retain Handling (MQTT 5).', when: MQTT_5 }),
     nolocal: flag({ default: true, text: 'No Local (MQTT 5): excludes messages sent by this bridge.', when: MQTT_5 }),
     fallback_topic: FALLBACK('local_topic', 'message'),
@@ -151,7 +155,12 @@ const BRIDGE = block(
       }),
     ),
     proxy_url: PROXY_URL,
-    proto_ver: digit([3, 4, 5], { default: 4, text: 'MQTT version: 3, 4 (3.1.1) or 5.', when: ALWAYS }),
+    proto_ver: digit([3, 4, 5], {
+      default: null,
+      text: 'MQTT version: 3, 4 (3.1.1) or 5. Absent = 5, or 4 if the remote broker does not take 5.',
+      example: 5,
+      when: ALWAYS,
+    }),
     clientid: text({
       default: null,
       text: 'Client id at the remote broker. Absent = a random one.',
@@ -193,7 +202,11 @@ const BRIDGE = block(
       text: 'Longest delay between two attempts to connect. After a refused password or certificate: up to a minute.',
       when: ALWAYS,
     }),
-    clean_start: flag({ default: true, text: 'Start a clean session at the remote broker.', when: KEEPS_SESSION }),
+    clean_start: flag({
+      default: true,
+      text: 'Start a clean session at the remote broker. With a clientid, the default is false.',
+      when: KEEPS_SESSION,
+    }),
     transparent: flag({
       default: false,
       text: 'Also make the subscriptions of local clients at the remote broker.',
@@ -213,7 +226,8 @@ const BRIDGE = block(
       default: true,
       text:
         'Identify as a bridge to the remote broker (bit 0x80 of ' +
-        'the protocol version), so that it sends nothing back. If it refuses that, the bridge filters echoes itself.',
+        'the protocol version), so that it sends nothing back. ' +
+        'If it refuses or ignores that, the bridge filters echoes itself.',
       when: isNot('proto_ver', 5),
     }),
     loop_guard: flag({
@@ -225,7 +239,13 @@ const BRIDGE = block(
     }),
     conn_properties: block(
       {
-        session_expiry_interval: SECONDS('Session Expiry Interval.'),
+        session_expiry_interval: seconds({
+          default: null,
+          max: 0xffffffff,
+          text: 'Session Expiry Interval. Absent = a session that is kept never expires.',
+          example: 86400,
+          when: MQTT_5,
+        }),
         receive_maximum: int({ default: 65535, min: 1, max: 65535, text: 'Receive Maximum.', when: MQTT_5 }),
         topic_alias_maximum: int({ default: 0, max: 65535, text: 'Topic Alias Maximum.', when: MQTT_5 }),
         maximum_packet_size: int({

@@ -33,11 +33,17 @@ export function planBridge(bridge: KeptBridge, kept: BlockNode, load: LoadKept):
   if (!isTree(before) || hidesFiles(kept, path)) return planOf(node);
   const source = writtenBridges && nodeAt(writtenBridges, path.slice(1));
   const overlay = difference(withPresetOver(source, bridge), wanted, before, source);
-  // A preset may also give a new value to a key that seemed unchanged. So whatever comes out wrong is spelled out.
-  const result = valueAt(load([], keptText(planOf(overlay).tree)).tree, path);
   const whole = toNode(documentOf(type, wanted), '', 0, new Sink());
-  const wrong = isTree(result) && whole.kind === 'block' ? leavesOf(difference(whole, wanted, result)) : [];
-  return planOf(wrong.reduce((block, leaf) => withNode(block, leaf.path, leaf.node), overlay));
+  // A preset or a client id may also give a new value to a key that seemed unchanged. So whatever comes out wrong is
+  // spelled out, but a null only if the values have not mended it: it would hide a later edit of the files.
+  const spellOut = (block: BlockNode, withNulls: boolean): BlockNode => {
+    const result = valueAt(load([], keptText(planOf(block).tree)).tree, path);
+    const wrong = isTree(result) && whole.kind === 'block' ? leavesOf(difference(whole, wanted, result)) : [];
+    return wrong
+      .filter(({ node }) => withNulls || node.kind !== 'scalar' || node.value !== null)
+      .reduce((all, leaf) => withNode(all, leaf.path, leaf.node), block);
+  };
+  return planOf(spellOut(spellOut(overlay, false), true));
 }
 
 /** Adds the preset's values for the keys that only the files set. A null would not do: a preset leaves it null. */

@@ -6,6 +6,7 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { UntrustedPeer } from '../../../src/base/net/system-tls.ts';
 import { LoopTrial } from '../../../src/bridge/mqtt/loops.ts';
 import type { MqttBridgeOptions } from '../../../src/bridge/mqtt/options.ts';
+import { QOS2_IDS } from '../../../src/bridge/mqtt/stale-ids.ts';
 import { Transparent } from '../../../src/bridge/mqtt/transparent.ts';
 import type { SubscriptionView } from '../../../src/broker/broker.ts';
 import { encodePacket } from '../../../src/mqtt/codec/packet.ts';
@@ -535,6 +536,8 @@ describe('store and forward', () => {
     expect((await call.packet(PUBREL)).packetId).toBe(packetId);
     call.ack(PUBCOMP, packetId);
     b.publish('up/a', 'next', 1);
+    // A new message follows the release of the ids that an earlier run may have left.
+    for (let i = 0; i < QOS2_IDS; i++) call.ack(PUBCOMP, (await call.packet(PUBREL)).packetId);
     expect(await call.texts(1)).toEqual(['next']);
     expect(b.dropped('expired', 'removed')).toBe(1);
     // A new session has no open exchanges.

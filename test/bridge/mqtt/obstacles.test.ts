@@ -151,7 +151,8 @@ describe('a message refused with Quota exceeded', () => {
     ['accepted', [0]],
     ['refused first', [0x97, 0]],
   ])('does not replace a newer one that goes first after a restart, and is %s', async (_name, codes) => {
-    const before = await open({ protoVer: 5, subscription: [] });
+    // A bridge that may send QoS 2 would first release its packet ids, which this remote does not answer.
+    const before = await open({ protoVer: 5, subscription: [], maxQos: 1 });
     for (const payload of ['old', 'new']) before.b.publish('up/a', payload, 1, true);
     before.call.ack(PUBACK, (await before.call.publish()).packetId, 0x97);
     await arrived(before.b, before.call);

@@ -26,7 +26,10 @@ test.each([
   ['clientid = d, clean_start = on', true, undefined],
   ['username = u', true, undefined],
 ])('a preset with %s has clean start %s and the expiry %s', (keys, clean, expiry) => {
-  const { cleanStart, properties } = connectPacket(bridgeWith(`preset = aws-iot, ${keys}`), 'd', 1000, false);
+  const { cleanStart, properties } = connectPacket(bridgeWith(`preset = aws-iot, ${keys}`), 'd', 1000, {
+    version: 5,
+    bridgeBit: false,
+  });
   expect([cleanStart, properties?.sessionExpiryInterval]).toEqual([clean, expiry]);
 });
 
@@ -41,7 +44,7 @@ test.each([
   ['rabbitmq', 'notifications {}', '$SYS/broker/connection/d/state'],
 ])('%s with %s sends its state and its will to %s', (preset, keys, topic) => {
   const options = bridgeWith(`preset = ${preset}, clientid = d, ${keys}`);
-  const { will } = connectPacket(options, 'd', 1000, false);
+  const { will } = connectPacket(options, 'd', 1000, { version: 5, bridgeBit: false });
   expect([remoteNotification(options, 'd', true)?.topic, will?.topicName]).toEqual([topic, topic]);
 });
 

@@ -300,6 +300,23 @@ test.each([
   expect(await timesOn(hub)).toEqual(name === 'batches' ? times : [expect.any(Number), ...times.slice(1)]);
 });
 
+test.each(['', 'proto_ver = 5'])('with %j, a fetched value has no time, but its update has', async (key) => {
+  const remote = await start('');
+  await remote.gateway.publish('s', '1', { qos: 1, retain: true });
+  const box = await start(`${REP}
+    bridges.mqtt.down { server = "mqtt-tcp://127.0.0.1:${remote.gateway.addresses[0].port}"
+      ${key}
+      subscription = [{ remote_topic = s, qos = 1 }] }`);
+  const values = box.subscriber('s');
+  const nextTime = async (): Promise<unknown> => {
+    await values.next();
+    return (await box.read('s')).messages[0].time ?? null;
+  };
+  expect(await nextTime()).toBeNull();
+  await remote.gateway.publish('s', '2', { qos: 1, retain: true });
+  expect(await nextTime()).toEqual(expect.any(Number));
+});
+
 test('every number in a payload keeps its text, and a refusal names its cause and place', async () => {
   const box = await start(`${REP}
     bridges.nng.pair.p { enable = true, pair_url = "inproc://p", subscription = [{ ${FULL} }] }

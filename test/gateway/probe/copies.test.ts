@@ -125,6 +125,6 @@ describe.for([
 test.for([5, 4])('a full hub of version %i fails only a bridge that needs a stored session', async (proto_ver) => {
   const port = await ownHub('mqtt.max_sessions = 1');
   await client(port, 'backend');
-  expect(await probe(port, { proto_ver })).toEqual(['mqtt warning']);
-  expect(await probe(port, { proto_ver, clean_start: false })).toEqual(['mqtt failed']);
+  expect(await probe(port, { proto_ver, clean_start: true })).toEqual(['mqtt warning']);
+  expect(await probe(port, { proto_ver })).toEqual(['mqtt failed']);
 });

@@ -2,6 +2,7 @@
 // every check. Sends nothing.
 import { isDeepStrictEqual } from 'node:util';
 import type { Identity } from '../../../auth/auth.ts';
+import { isFromBridge } from '../../../mqtt/bridge-mark.ts';
 import type { ConnectPacket } from '../../../mqtt/packet.ts';
 import { capExpiry, NEVER } from '../limits.ts';
 import { sameArrival } from '../origin.ts';
@@ -55,7 +56,7 @@ export function openSession(
   suspendShares(core, session, false);
   session.will = packet.will;
   registry.weigh(session);
-  session.bridge = packet.bridge;
+  session.bridge = isFromBridge(packet);
   session.keepAlive = keepAliveOf(core.limits, packet);
   const stored = session.outbox.durable;
   const told = registry.begin(session, sessionExpiry(core.limits, packet));

@@ -287,7 +287,7 @@ class Grant implements Subscribed {
 
   private subscriptionOf({ request, shareName }: Checked): StoredSubscription {
     const { maxQos } = this;
-    const { bridge } = this.session;
+    const bridge = this.session.bridge && this.session.version < 5;
     return {
       topicFilter: request.topicFilter,
       qos: request.qos > maxQos ? maxQos : request.qos,

@@ -23,6 +23,7 @@ export const BRIDGE_WORDS: Readonly<Record<string, string>> = {
   'Add a rule MQTT → NNG': '添加规则 MQTT → NNG',
   'Add a rule NNG → MQTT': '添加规则 NNG → MQTT',
   'the same topic': '相同主题',
+  automatic: '自动',
   unchanged: '保持原样',
   'The oldest message has waited {time}.': '最早的消息已等待 {time}。',
   'Unmatched by any rule: {n}.': '未匹配任何规则：{n} 条。',

@@ -240,7 +240,7 @@ function remoteInlet(before: MqttBridgeConfig, after: MqttBridgeConfig): (topic:
     return remote.map((one) =>
       is
         .filter(({ mapper }) => mapper.matches(one))
-        .slice(0, after.firstMatch || after.protoVer < 5 ? 1 : undefined)
+        .slice(0, after.firstMatch || after.protoVer !== 5 ? 1 : undefined)
         .flatMap(({ mapper }) => (mapper.json ? topic : (mapper.map(one) ?? []))),
     );
   };

@@ -3,7 +3,8 @@
 
 import { statSync } from 'node:fs';
 import type { BridgeStatus, MqttBridgeOptions } from '../../../bridge/bridge.ts';
-import { connectPacket, remoteTarget, wantsBridgeBit } from '../../../bridge/mqtt/connect.ts';
+import { connectPacket, remoteTarget } from '../../../bridge/mqtt/connect.ts';
+import { connectForms } from '../../../bridge/mqtt/negotiation.ts';
 
 export interface ExistingUplink {
   readonly options: MqttBridgeOptions;
@@ -84,7 +85,7 @@ function isRelated(a: MqttBridgeOptions, b: MqttBridgeOptions): boolean {
 }
 
 function loginOf(options: MqttBridgeOptions): string {
-  const connect = connectPacket(options, options.clientId ?? '', 0, wantsBridgeBit(options));
+  const connect = connectPacket(options, options.clientId ?? '', 0, connectForms(options)[0]);
   const targets = serversOf(options).map((server) => remoteTarget(server, options));
-  return JSON.stringify([targets, { ...connect, will: null }, options.preset, options.sas]);
+  return JSON.stringify([targets, connectForms(options), { ...connect, will: null }, options.preset, options.sas]);
 }

@@ -225,11 +225,12 @@ async function askStep(question: BrokerQuestion, steps: ProbeStep[]): Promise<vo
 
 function tellAnswers(
   answers: MqttAnswers,
-  { protoVer, forwards }: MqttBridgeOptions,
+  { forwards }: MqttBridgeOptions,
   publishTo: string | null,
   ms: number,
   steps: ProbeStep[],
 ): void {
+  const protoVer = answers.version;
   const { text, pointer } = connackText(answers.connack, protoVer);
   const about = answers.clientId;
   if (answers.asksMore && lacksRoom(answers.connack, protoVer)) {

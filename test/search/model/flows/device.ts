@@ -134,7 +134,8 @@ export class Device {
         break;
       case type.PUBLISH: {
         const { topic, payload, qos, retain, packetId } = packet;
-        if (qos < 2 || !this.unreleased.has(packetId))
+        // A bridge's test for echoes is no message of a user.
+        if ((qos < 2 || !this.unreleased.has(packetId)) && !topic.startsWith('$tidegate/echo/'))
           this.received.push({ topic, payload: Buffer.from(payload).toString(), qos, retain });
         if (qos === 2) this.unreleased.add(packetId);
         if (qos > 0) this.acknowledge(qos === 1 ? type.PUBACK : type.PUBREC, packetId);

@@ -48,14 +48,15 @@ function durableId(bridge: FormBlock): string | undefined {
   return isWanted ? `tidegate-${fieldText(bridge.values.name).trim()}` : undefined;
 }
 
-/** Every preset keeps the session of a bridge that has a client id, or gets one when it is saved. */
+/** A bridge keeps its session if it has a client id, or gets one when it is saved. A preset limits its time. */
 function implied({ preset = 'none', clientid, clean_start: isClean }: Draft): Draft {
   const hasId = fieldText(clientid).trim() !== '' || isClean === false;
-  return preset !== 'none' && hasId ? { clean_start: 'false', [EXPIRY]: '3600' } : {};
+  if (!hasId) return {};
+  return preset === 'none' ? { clean_start: 'false' } : { clean_start: 'false', [EXPIRY]: '3600' };
 }
 
 function hasExpiry(bridge: FormBlock): boolean {
-  return isDurable(bridge) && effective(bridge, 'proto_ver') === '5';
+  return isDurable(bridge) && !['3', '4'].includes(effective(bridge, 'proto_ver'));
 }
 
 function connectionFields(bridge: FormBlock): BridgeField[] {
@@ -68,7 +69,7 @@ function connectionFields(bridge: FormBlock): BridgeField[] {
       placeholder: `tls+mqtt-tcp://${SERVERS[preset] ?? 'broker.example.org'}:8883`,
       hint: t('tls+mqtt-tcp://host:8883 over TLS, mqtt-tcp://host:1883 without'),
     },
-    { key: 'proto_ver', label: t('MQTT version'), words: { 3: '3.1', 4: '3.1.1', 5: '5.0' } },
+    { key: 'proto_ver', label: t('MQTT version'), words: { 3: '3.1', 4: '3.1.1', 5: '5.0' }, unset: t('automatic') },
     { key: 'clientid', label: t('Client id'), placeholder: durableId(bridge) ?? t('random') },
     { key: 'username', label: t('User'), autocomplete: 'off' },
     { key: 'password', label: t('Password') },
