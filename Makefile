@@ -149,6 +149,7 @@ size-standby := --rounds 20
 size-strand := --runs 40
 size-tables := --faults 48
 size-undo := --draws 4
+size-windows := --rounds 300
 size-workers := --messages 30000 --worker-kills 15 --gateway-kills 3
 # SEED has no default of its own here, because the tests read it too. A seed in OPTIONS takes its place.
 first-seed = $(if $(findstring --seed,$(OPTIONS)),,$(or $(SEED),1))

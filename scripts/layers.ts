@@ -60,7 +60,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   admission: { within: 'broker', values: ['base', 'mqtt', 'codec'], seams: [...STAGES, 'session'] },
   bridge: { values: ['base', 'mqtt', 'codec', 'queue'], seams: [...STAGES, 'config'] },
   proxy: { values: ['base', 'formats', 'mqtt', 'codec'], seams: [...STAGES, 'config'] },
-  rules: { within: 'addons', values: ['base', 'formats', 'mqtt', 'config'], seams: STAGES },
+  rules: { within: 'addons', values: ['base', 'formats', 'mqtt', 'codec', 'config'], seams: STAGES },
   broker: { values: ['base', 'mqtt', 'codec', 'queue', 'session', 'admission', 'router', 'delivery'], seams: BELOW },
   addons: { values: [], seams: [] },
   archive: { within: 'addons', values: ['base', 'mqtt', 'store'], seams: STAGES },

@@ -13,7 +13,7 @@ import type { PublishOutcome } from '../mqtt/outcome.ts';
 import type { Qos, SubscriptionRequest, Version } from '../mqtt/packet.ts';
 import type { Properties } from '../mqtt/property.ts';
 import type { Queue, QueueSet } from '../queue/queue.ts';
-import type { Journal, Restored, StateTables } from '../store/store.ts';
+import type { ClaimedTable, Journal, Restored, StateTables } from '../store/store.ts';
 import type { Connection } from '../transport/transport.ts';
 import type { PathWatch, Recourse, TrafficWitness } from './admission/admission.ts';
 import type { Policies, Quotas, QuotaView } from './policy/policy.ts';
@@ -271,7 +271,7 @@ export interface BoxView {
   readonly missing: number;
 }
 
-export type { StateTables };
+export type { ClaimedTable, StateTables };
 
 /** The clock for the times of messages. */
 export interface MessageTimes {

@@ -3,7 +3,7 @@
 // and backups, exports and a standby have them too.
 import { TABLE_SESSION } from '../mqtt/client-id.ts';
 import type { Journal, RestoredSession } from '../store/store.ts';
-import type { StateTables } from './broker.ts';
+import type { ClaimedTable, StateTables } from './broker.ts';
 
 const SESSION = {
   username: null,
@@ -11,9 +11,8 @@ const SESSION = {
   expiryInterval: 0xffff_ffff,
   version: 5,
 } as const;
-const ROW = { qos: 0, noLocal: false, retainAsPublished: false, retainHandling: 0, subscriptionIdentifier: 0 } as const;
 
-type TableJournal = Pick<Journal, `${'session' | 'subscription'}${'Put' | 'Delete'}`>;
+type TableJournal = Pick<Journal, 'sessionPut' | 'sessionDelete' | 'rowPut'>;
 
 export class JournalTables implements StateTables {
   readonly all = new Map<string, Map<string, string>>();
@@ -35,17 +34,37 @@ export class JournalTables implements StateTables {
       this.journal.sessionPut({ ...SESSION, clientId });
     }
     this.all.get(table)?.set(key, value);
-    this.journal.subscriptionPut(clientId, { ...ROW, topicFilter: key, asked: value });
+    this.journal.rowPut(clientId, key, value, 'loose');
   }
 
   delete(table: string, key: string): void {
     const rows = this.all.get(table);
     if (rows?.delete(key) !== true) return;
-    if (rows.size > 0) this.journal.subscriptionDelete(TABLE_SESSION + table, key);
+    if (rows.size > 0) this.journal.rowPut(TABLE_SESSION + table, key, null, 'loose');
     else this.clear(table);
   }
 
   clear(table: string): void {
     if (this.all.delete(table)) this.journal.sessionDelete(TABLE_SESSION + table);
+  }
+
+  claim(table: string): ClaimedTable {
+    const { journal } = this;
+    const clientId = TABLE_SESSION + table;
+    let exists = this.all.delete(table);
+    return {
+      put: (key, row, isAwaited) => {
+        if (!exists) journal.sessionPut({ ...SESSION, clientId });
+        exists = true;
+        journal.rowPut(clientId, key, row, isAwaited === true ? 'awaited' : 'joined');
+      },
+      delete: (key) => {
+        if (exists) journal.rowPut(clientId, key, null, 'joined');
+      },
+      clear: () => {
+        if (exists) journal.sessionDelete(clientId, true);
+        exists = false;
+      },
+    };
   }
 }

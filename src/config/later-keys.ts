@@ -9,6 +9,10 @@ const OF_RULE: ReadonlyMap<string, TreeValue> = new Map<string, TreeValue>([
   ['silent_for', 0],
   ['to_table', ''],
   ['lenient', false],
+  ['window', 0],
+  ['value', ''],
+  ['time', ''],
+  ['wait', null],
 ]);
 
 function isUnused(rule: Tree, key: string): boolean {

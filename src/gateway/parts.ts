@@ -166,7 +166,7 @@ export class PartList {
 
   /** Takes no new input, and lets what is under way finish while all its receivers still listen. */
   async stopInput(deadlineMs: number): Promise<void> {
-    this.rules.suspendAlarms();
+    this.rules.suspend();
     this.engine.broker.stopPublishers?.(this.bridges.supervisor?.hasUnstoredWork === true);
     await this.bridges.supervisor?.stopInput(deadlineMs);
     this.rules.releaseThrottled();
@@ -223,8 +223,11 @@ export class PartList {
       // Restored wills and delayed messages come due, and throttled messages leave, while the bridges take them.
       startStop(
         'due messages',
-        () => broker().releaseDue?.(),
-        () => this.rules.releaseThrottled(),
+        () => {
+          this.rules.resume();
+          broker().releaseDue?.();
+        },
+        () => this.rules.pause(),
       ),
       this.webPart(),
       this.controlPart(),

@@ -10,5 +10,9 @@ export const BRIDGE_SESSION = '\u0001';
 export const DELAYED_SESSION = '\u0002delayed:';
 /** Prefix for pseudo-sessions that each hold a table (broker/tables.ts). */
 export const TABLE_SESSION = '\u0002table:';
+/** Prefix for the names of tables with what rules have yet to send. A restored backup forgets them. */
+export const UNSENT_TABLE = 'unsent:';
+/** Those of them with the windows of a rule, whose name follows. */
+export const WINDOW_TABLE = `${UNSENT_TABLE}windows:`;
 /** Prefix for the keys of stored queues that belong to no session (queued.ts). */
 export const NAMED_QUEUE = '\u0003';

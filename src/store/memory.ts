@@ -19,6 +19,7 @@ export function memoryJournal(): Journal {
     sessionDelete: nothing,
     subscriptionPut: nothing,
     subscriptionDelete: nothing,
+    rowPut: nothing,
     messageQueued: nothing,
     messageState: nothing,
     messageDone: nothing,

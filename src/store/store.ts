@@ -42,6 +42,27 @@ export interface StoredMessage extends Envelope {
   readonly packetId: number;
 }
 
+/** A row's text, or a value that gives it. That is asked for only if the row is written, so it must not change. */
+export interface StateRow {
+  toString(): string;
+}
+
+/**
+ * How a change of a row is committed. Only the last value of a row in a commit is written.
+ * - `loose`: in order with the other changes, and no barrier waits for it.
+ * - `joined`: also in one commit with the change before it. A deletion then hands over, as in messageDone().
+ * - `awaited`: as `joined`, and the next barrier waits for it. That forces no message to the disk.
+ */
+export type RowCommit = 'loose' | 'joined' | 'awaited';
+
+/** A table whose user keeps the rows itself. Its changes are joined, so that neighbours are committed together. */
+export interface ClaimedTable {
+  put(key: string, row: StateRow, isAwaited?: boolean): void;
+  delete(key: string): void;
+  /** Deletes the table. */
+  clear(): void;
+}
+
 /** Tables of text, by name and key, that are kept in the store if there is one. A table exists while it has rows. */
 export interface StateTables {
   readonly all: ReadonlyMap<string, ReadonlyMap<string, string>>;
@@ -49,6 +70,8 @@ export interface StateTables {
   delete(table: string, key: string): void;
   /** Deletes all rows. */
   clear(table: string): void;
+  /** Takes a table out of `all`, where its rows would cost memory a second time. Read them from there first. */
+  claim(table: string): ClaimedTable;
 }
 
 /** All that a start reads of a stored queue. */
@@ -170,6 +193,8 @@ export interface Journal extends QueueStore {
   sessionDelete(clientId: string, handedOver?: boolean): void;
   subscriptionPut(clientId: string, subscription: StoredSubscription): void;
   subscriptionDelete(clientId: string, topicFilter: string): void;
+  /** Changes a row of a StateTables table, which is stored as a subscription; null deletes it. */
+  rowPut(clientId: string, key: string, row: StateRow | null, commit: RowCommit): void;
   /** Call again for a duplicate PUBLISH, so that its PUBREC waits like the first. */
   inboundPut(clientId: string, packetId: number): void;
   inboundDelete(clientId: string, packetId: number): void;

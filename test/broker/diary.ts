@@ -102,6 +102,7 @@ export class Diary implements Journal {
   sessionPut: Journal['sessionPut'] = ({ clientId }) => this.tell('sessionPut', clientId);
   sessionDelete: Journal['sessionDelete'] = (clientId) => this.tell('sessionDelete', clientId);
   subscriptionPut: Journal['subscriptionPut'] = (clientId) => this.tell('subscriptionPut', clientId);
+  rowPut: Journal['rowPut'] = (clientId) => this.tell('rowPut', clientId);
   subscriptionDelete: Journal['subscriptionDelete'] = (clientId) => this.tell('subscriptionDelete', clientId);
   messageQueued: Journal['messageQueued'] = (key, entry) => {
     this.entries.set(key, (this.entries.get(key) ?? new Map()).set(entry.sequence, entry));

@@ -84,10 +84,7 @@ test('a stop raises no alarm, and a rule that leaves the file and returns still 
 
 async function reload(plant: Plant, rules: string): Promise<void> {
   plant.write(rules);
-  let isOver = false;
-  const reloaded = plant.gateway.reload({ allowLockout: true }).finally(() => (isOver = true));
-  while (!isOver) await plant.run(10);
-  expect(await reloaded).toMatchObject({ ok: true });
+  await plant.reload();
 }
 
 const RENAMED = QUIET.replace('quiet', 'mute');

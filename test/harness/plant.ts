@@ -22,6 +22,7 @@ export class Plant {
   declare gateway: Gateway;
   readonly clock = new FakeClock();
   readonly folder = tempFolder();
+  readonly logged: string[] = [];
   private readonly hangUps = new Map<Device, () => void>();
 
   static async with(rules: string): Promise<Plant> {
@@ -40,7 +41,12 @@ export class Plant {
 
   async start(): Promise<void> {
     const load = () => loadConfig({ file: join(this.folder, 't.conf'), env: {}, cwd: this.folder });
-    this.gateway = createGateway(load(), { log: () => {}, clock: this.clock, load, relog: () => {} });
+    this.gateway = createGateway(load(), {
+      log: (_, id) => void this.logged.push(id),
+      clock: this.clock,
+      load,
+      relog: () => {},
+    });
     await this.disk.mount(() => this.gateway.start());
   }
 
@@ -60,11 +66,7 @@ export class Plant {
   /** A client with a filter has a stored session. */
   async join(clientId: string, topicFilter?: string, bridge = false, will: Will | null = null): Promise<Device> {
     const device = new Device(bridge ? 4 : 5, 'server');
-    const [near, far] = memoryPair();
-    near.onData((bytes) => device.take(bytes));
-    device.attach((bytes) => near.write(bytes, () => {}));
-    this.hangUps.set(device, () => near.destroy());
-    this.gateway.accept(far, 'tcp');
+    this.plug(device);
     const session =
       topicFilter === undefined
         ? {}
@@ -79,16 +81,50 @@ export class Plant {
       cleanStart: true,
       ...session,
     });
-    const options = { qos: 1, noLocal: false, retainAsPublished: false, retainHandling: 2 } as const;
-    if (topicFilter !== undefined)
-      device.send({
-        type: SUBSCRIBE,
-        packetId: 60_000,
-        subscriptions: [{ topicFilter, ...options }],
-        properties: null,
-      });
+    if (topicFilter !== undefined) this.subscribe(device, topicFilter, 1);
     await this.run(100);
     return device;
+  }
+
+  /** Connects a device of MQTT 5 to its stored session, which may subscribe at QoS 2. */
+  async rejoin(device: Device, clientId: string, topicFilter?: string): Promise<void> {
+    this.plug(device);
+    const properties = { sessionExpiryInterval: 0xffff_ffff };
+    device.send({ type: CONNECT, ...NO_LOGIN, version: 5, clientId, bridge: false, cleanStart: false, properties });
+    if (topicFilter !== undefined) this.subscribe(device, topicFilter, 2);
+    await this.run(100);
+  }
+
+  private plug(device: Device): void {
+    const [near, far] = memoryPair();
+    let isOpen = true;
+    near.onData((bytes) => isOpen && device.take(bytes));
+    device.attach((bytes) => near.write(bytes, () => {}));
+    this.hangUps.set(device, () => {
+      isOpen = false;
+      near.destroy();
+    });
+    this.gateway.accept(far, 'tcp');
+  }
+
+  private subscribe(device: Device, topicFilter: string, qos: Qos): void {
+    const subscription = { topicFilter, qos, noLocal: false, retainAsPublished: false, retainHandling: 2 } as const;
+    device.send({ type: SUBSCRIBE, packetId: 60_000, subscriptions: [subscription], properties: null });
+  }
+
+  /** Breaks the line at once. */
+  hangUp(device: Device): void {
+    this.hangUps.get(device)?.();
+    device.detach();
+  }
+
+  /** Applies the file of the last write(). Throws if that is refused. */
+  async reload(): Promise<void> {
+    let isOver = false;
+    const reloaded = this.gateway.reload({ allowLockout: true }).finally(() => (isOver = true));
+    while (!isOver) await this.run(10);
+    const outcome = await reloaded;
+    if (!outcome.ok) throw new Error(JSON.stringify(outcome));
   }
 
   async leave(device: Device): Promise<void> {

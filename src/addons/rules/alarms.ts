@@ -7,17 +7,16 @@
 import type { Flushable, Turn } from '../../base/flow/turn.ts';
 import type { Cell } from '../../base/metrics.ts';
 import { brief } from '../../base/text/brief.ts';
-import type { StateTables } from '../../broker/broker.ts';
 import { Hold, Publication, type Trail } from '../../mqtt/message.ts';
 import type { Chains } from './chain.ts';
-import type { CompiledRule, RuleSource } from './compiler.ts';
+import { type CompiledRule, sourceFor } from './compiler.ts';
 import type { CountParts, RuleCounts } from './counts.ts';
 import type { KindContext, RuleKind, RuleMessage } from './kind.ts';
 import { RULE_METRICS } from './metrics.ts';
 import { NOBODY, type ResultContent, type RuleOutput } from './output.ts';
 import { isFar, shortValue } from './pace.ts';
 import { Repeats } from './repeats.ts';
-import type { RuleStatus } from './rules.ts';
+import type { RuleStatus, RuleStore } from './rules.ts';
 import { type SilenceListener, Silences, type WatchedTopic } from './silence.ts';
 import { SilenceRows } from './silence-rows.ts';
 import { Transform, type TransformOutcome } from './transform.ts';
@@ -31,17 +30,10 @@ const PATIENCE_MS = 1000;
 /** Characters of a topic that the log shows. */
 const SHOWN = 256;
 
-/** What `silent_for` needs of the gateway. */
-export interface SilenceParts {
-  readonly tables: StateTables;
-  /** Has all changes so far committed together, and makes `hold` wait for that. */
-  commit(hold: Hold): void;
-}
-
 export interface AlarmParts extends CountParts {
   readonly turn: Turn;
   readonly chains: Chains;
-  readonly silence: SilenceParts;
+  readonly store: RuleStore;
 }
 
 /** What has become of a message. Only `heard` is a sign of life. */
@@ -78,7 +70,7 @@ export class Alarms implements RuleKind, SilenceListener, Flushable {
     this.transform = new Transform(rule, () => parts.clock.now());
     this.silences = earlier ?? new Silences(parts.clock);
     this.repeats = new Repeats(parts.clock, rule.options.silentForMs);
-    this.rows = new SilenceRows(parts.silence.tables, rule.options.name);
+    this.rows = new SilenceRows(parts.store.tables, rule.options.name);
   }
 
   get bytes(): number {
@@ -137,11 +129,11 @@ export class Alarms implements RuleKind, SilenceListener, Flushable {
   forget(topic: string): boolean {
     const watched = this.silences.get(topic);
     if (watched === undefined) return false;
-    const { turn, silence } = this.parts;
+    const { turn, store } = this.parts;
     turn.enter();
     if (this.output.retains) this.clearReport(watched);
     this.remove(watched);
-    silence.commit(new Hold());
+    store.journal.barrierAll(new Hold());
     turn.leave();
     return true;
   }
@@ -172,7 +164,7 @@ export class Alarms implements RuleKind, SilenceListener, Flushable {
     this.hold = new Hold();
     this.output.flush();
     for (const watched of changes) if (this.silences.get(watched.topic) === watched) this.rows.put(watched);
-    this.parts.silence.commit(hold);
+    this.parts.store.journal.barrierAll(hold);
   }
 
   /** @param isRefused there was no room for it, so it may come again */
@@ -217,7 +209,7 @@ export class Alarms implements RuleKind, SilenceListener, Flushable {
     this.changes.push(watched);
     this.parts.turn.touch(this);
     this.reports.value++;
-    const source = this.sourceOf(from);
+    const source = sourceFor(this.rule, from);
     const chain = watched.chain ?? this.parts.chains.extend([], options.name);
     const outcome = source && transform.runAlarm(source, from, watched.silent, watched.lastMs);
     if (outcome !== 'passed' || chain === null) {
@@ -246,7 +238,7 @@ export class Alarms implements RuleKind, SilenceListener, Flushable {
   }
 
   private reportTopicOf({ topic }: WatchedTopic): string | null {
-    const source = this.sourceOf(topic);
+    const source = sourceFor(this.rule, topic);
     return source === undefined ? null : this.transform.alarmTopic(source, topic);
   }
 
@@ -265,7 +257,8 @@ export class Alarms implements RuleKind, SilenceListener, Flushable {
   }
 
   private dropUnmatched(): void {
-    for (const watched of this.silences.all()) if (this.sourceOf(watched.topic) === undefined) this.remove(watched);
+    for (const watched of this.silences.all())
+      if (sourceFor(this.rule, watched.topic) === undefined) this.remove(watched);
   }
 
   private add(topic: string): WatchedTopic | null {
@@ -278,11 +271,5 @@ export class Alarms implements RuleKind, SilenceListener, Flushable {
   private remove(watched: WatchedTopic): void {
     this.silences.remove(watched);
     this.rows.delete(watched.topic);
-  }
-
-  /** The entry of `from` that fills {1} for this topic. A bridge may bring any topic. */
-  private sourceOf(topic: string): RuleSource | undefined {
-    const { sources } = this.rule;
-    return sources.find((one) => one.takes(topic)) ?? sources.find(({ bridge }) => bridge !== null);
   }
 }

@@ -30,6 +30,8 @@ export interface CompiledRule {
   readonly where: Expression | null;
   readonly set: readonly (readonly [string, Expression])[];
   readonly changed: Expression | null;
+  readonly value: Expression | null;
+  readonly time: Expression | null;
   /**
    * Set if `where` tests what `changed` watches: the rest of `where`. A message that fails `where` but passes this one
    * still shows that the value has changed.
@@ -50,6 +52,7 @@ export interface RuleProblem {
   readonly text: string;
 }
 
+const OF_WINDOW: readonly string[] = ['start', 'count', 'sum', 'mean', 'min', 'max', 'increase'];
 const NNG_SOURCE = 'nng:';
 const FIELD = /\bpayload(?:\.(\w+)|\[['"]([^'"]+))/g;
 
@@ -76,9 +79,12 @@ export class Compiler {
       problems.push({ key: 'each', text: `the value must be a map or a list, not of the type ${each.type}` });
     const where = options.where === '' ? null : expression('where', options.where);
     const changed = options.changed === '' ? null : expression('changed', options.changed);
-    const watches = options.silentForMs > 0;
+    const hasWindow = options.windowMs > 0;
+    const value = !hasWindow || options.value === '' ? null : expression('value', options.value);
+    const time = !hasWindow || options.time === '' ? null : expression('time', options.time);
+    const result = hasWindow ? 'window' : options.silentForMs > 0 ? 'alarm' : input;
     const set = keysOf(options).flatMap(([name, source]) => {
-      const compiled = expression(`set.${name}`, source, watches ? 'alarm' : input);
+      const compiled = expression(`set.${name}`, source, result);
       return compiled === null ? [] : [[name, compiled] as const];
     });
     const watched = changed?.paths ?? [];
@@ -86,23 +92,32 @@ export class Compiler {
     if (problems.length > 0) return problems;
     const rest = where === null || changed === null ? null : conditionApartFrom(where.source, watched);
     const observes = rest === null ? null : expression('where', rest);
-    const expressions = [each, where, changed, ...set.map(([, one]) => one)].filter((one) => one !== null);
+    const expressions = [each, where, changed, value, time, ...set.map(([, one]) => one)].filter((one) => one !== null);
     const names = new Set(expressions.flatMap((one) => [...one.names]));
-    if (sources.some(({ to }) => to.json)) names.add('payload');
+    if (sources.some(({ to }) => to.json) || (hasWindow && value === null && each === null)) names.add('payload');
     const decoder = options.payload === 'auto' ? this.decoder : null;
     const fields = new Set(
       expressions.flatMap(({ source }) => [...source.matchAll(FIELD)].map((one) => one[1] ?? one[2])),
     );
     const paths = expressions.flatMap((one) => one.paths);
     const readsFields = paths.some(([name, field]) => name === 'payload' && (field !== undefined || each !== null));
-    return { options, sources, decoder, each, where, set, changed, observes, names, fields, readsFields };
+    return { options, sources, decoder, each, where, set, changed, value, time, observes, names, fields, readsFields };
   }
 }
 
-/** `set`, or what stands for it: the fields of an alarm, or the columns of a row. */
-export function keysOf({ set, toTable, payload, each, silentForMs }: RuleOptions): RuleOptions['set'] {
+/** The entry of `from` that fills {1} for this topic. A bridge may bring any topic. */
+export function sourceFor({ sources }: CompiledRule, topic: string): RuleSource | undefined {
+  return sources.find((one) => one.takes(topic)) ?? sources.find(({ bridge }) => bridge !== null);
+}
+
+/** `set`, or what stands for it: the fields of an alarm or a window, or the columns of a row. */
+export function keysOf({ set, toTable, payload, each, silentForMs, windowMs }: RuleOptions): RuleOptions['set'] {
   if (set.length > 0) return set;
   if (silentForMs > 0) return ['topic', 'silent', 'last'].map((name) => [name, name]);
+  if (windowMs > 0) {
+    const names = [...(toTable === '' ? ['time'] : ['topic', 'key']), 'count', 'mean', 'min', 'max', 'last'];
+    return names.map((name) => [name, name === 'time' ? 'start' : name]);
+  }
   if (toTable === '') return set;
   // A column has one type, whichever item comes first. So all are kept as text, and numbers also as numbers.
   if (each !== '')
@@ -134,6 +149,8 @@ function withAdvice(error: string, kind: ScopeKind): string {
   const name = /^Unknown variable: (\w+)/.exec(error)?.[1];
   if (name === undefined) return error;
   if (kind === 'alarm') return `${error}; with silent_for, set has only topic, silent, last and now`;
+  if (kind === 'window') return `${error}; with window, set has only topic, key, ${OF_WINDOW.join(', ')} and last`;
+  if (OF_WINDOW.includes(name)) return `${error}; set has it in a rule with window`;
   if (name === 'key' || name === 'item') return `${error}; where, set and changed have it in a rule with each`;
   return name === 'silent' || name === 'last' ? `${error}; set has it in a rule with silent_for` : error;
 }

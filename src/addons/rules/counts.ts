@@ -7,7 +7,7 @@ import type { Cell, Metrics } from '../../base/metrics.ts';
 import { targetsOf } from '../../base/receivers.ts';
 import type { Origin } from '../../mqtt/message.ts';
 import { RULE_METRICS } from './metrics.ts';
-import type { RuleOptions, RuleStatus } from './rules.ts';
+import type { RuleOptions, RuleOutlet, RuleStatus } from './rules.ts';
 import type { NullFields } from './transform.ts';
 
 /** Drop reasons common to all rules; their series are created up front. */
@@ -30,15 +30,15 @@ export class RuleCounts {
   /** Its name in drop reports. */
   private readonly party: string;
   private readonly parts: CountParts;
-  /** null unless the rule makes rows or alarms. */
+  /** null unless the rule makes rows, alarms or windows. */
   private readonly nulls: Cell | null;
   /** A field that some devices lack is nothing unusual, so each column that fails is logged only once. */
   private readonly loggedColumns = new Set<string>();
   private readonly reasons = new Map<string, Cell>();
   private lastError: RuleStatus['lastError'] = null;
 
-  constructor(options: RuleOptions, parts: CountParts) {
-    const { name: rule, toTable, silentForMs } = options;
+  constructor(options: RuleOutlet & Partial<RuleOptions>, parts: CountParts) {
+    const { name: rule, toTable, silentForMs, windowMs } = options;
     const { metrics } = parts;
     this.name = rule;
     this.party = `rule:${rule}`;
@@ -46,7 +46,7 @@ export class RuleCounts {
     this.matched = metrics.cell(RULE_METRICS.matched, { rule });
     this.passed = metrics.cell(RULE_METRICS.passed, { rule });
     this.held = metrics.cell(RULE_METRICS.held, { rule });
-    this.nulls = toTable === '' && silentForMs === 0 ? null : metrics.cell(RULE_METRICS.nulls, { rule });
+    this.nulls = toTable === '' && !silentForMs && !windowMs ? null : metrics.cell(RULE_METRICS.nulls, { rule });
     const elsewhere = targetsOf(options).map(({ kind }) => kind.missing);
     for (const reason of [...DROP_REASONS, ...elsewhere]) metrics.cell(RULE_METRICS.dropped, { rule, reason });
   }

@@ -3,29 +3,34 @@
 // chain.ts stops loops.
 
 import type { Clock } from '../../base/clock.ts';
+import { GatewayError } from '../../base/errors.ts';
 import type { Ledger } from '../../base/flow/ledger.ts';
 import type { Turn } from '../../base/flow/turn.ts';
 import { type Log, limitLog } from '../../base/log/log.ts';
 import type { Metrics } from '../../base/metrics.ts';
 import type { Broker, MessageTimes } from '../../broker/broker.ts';
 import type { Publication } from '../../mqtt/message.ts';
-import { Alarms, type SilenceParts } from './alarms.ts';
+import type { Properties } from '../../mqtt/property.ts';
+import { Alarms } from './alarms.ts';
 import { Chains, LONGEST_CHAIN } from './chain.ts';
-import { Compiler, type RuleProblem } from './compiler.ts';
+import { type CompiledRule, Compiler, type RuleProblem } from './compiler.ts';
 import { RuleForwarder } from './forwarder.ts';
 import { ItemTally } from './items.ts';
+import { ResultOutbox } from './outbox.ts';
 import { type Fetches, Provenances } from './repeats.ts';
-import { type RefusedMessage, RunningRule } from './rule.ts';
+import { type RefusedMessage, type RuleParts, RunningRule } from './rule.ts';
 import type {
   PayloadDecoder,
   RuleOptions,
   RuleSample,
   RuleStatus,
+  RuleStore,
   RuleTargets,
   RuleTrial,
   SilentTopic,
 } from './rules.ts';
 import { tryRule, watchRule } from './trial.ts';
+import type { RuleWindows } from './windows/windows.ts';
 
 const WARN_EVERY_MS = 1000;
 
@@ -37,7 +42,7 @@ export interface RulesParts {
   readonly metrics: Metrics;
   readonly ledger?: Ledger;
   readonly targets: RuleTargets;
-  readonly silence: SilenceParts;
+  readonly store: RuleStore;
   readonly fetches: Fetches;
   readonly times: Pick<MessageTimes, 'now'>;
   readonly decoder?: PayloadDecoder | null;
@@ -65,21 +70,33 @@ export class RuleChecker {
 }
 
 export class Rules extends RuleChecker {
-  private readonly parts: RulesParts;
+  private readonly parts: RuleParts & { readonly store: RuleStore; readonly outbox: ResultOutbox };
   private readonly chains: Chains;
-  private readonly provenances: Provenances;
-  private readonly warn: Log;
+  /** null until loadWindows(). */
+  private windows: RuleWindows | null = null;
   private readonly running = new Map<string, RunningRule>();
 
   constructor(parts: RulesParts) {
     super(parts.decoder);
-    this.parts = parts;
+    this.chains = new Chains(parts.broker);
+    const warn = limitLog(parts.log, () => parts.clock.mono(), WARN_EVERY_MS);
+    const shared = { ...parts, chains: this.chains, provenances: new Provenances(parts.fetches), warn };
+    this.parts = { ...shared, outbox: new ResultOutbox(shared) };
     parts.ledger?.watch('rules', () =>
       [...this.running.values()].reduce((sum, rule) => sum + (rule.kind?.bytes ?? 0), 0),
     );
-    this.chains = new Chains(parts.broker);
-    this.provenances = new Provenances(parts.fetches);
-    this.warn = limitLog(parts.log, () => parts.clock.mono(), WARN_EVERY_MS);
+  }
+
+  /** Call before a rule with `window` is applied or tested, and at a start if the store has windows. */
+  async loadWindows(): Promise<void> {
+    const { RuleWindows } = await import('./windows/windows.ts');
+    this.windows ??= new RuleWindows(this.parts, this.compiler);
+  }
+
+  /** Lets windows close and stored results leave. Call it once their receivers are there. */
+  resume(): void {
+    this.parts.outbox.resume();
+    this.windows?.resume();
   }
 
   /** Replaces the rule set. Unchanged rules keep their state; invalid ones are skipped (see check()). */
@@ -90,6 +107,7 @@ export class Rules extends RuleChecker {
       if (JSON.stringify(wanted.get(name)) !== JSON.stringify(rule.options)) this.remove(name);
     }
     for (const options of rules) if (!this.running.has(options.name)) this.put(options, before.get(options.name));
+    this.windows?.keepOnly(rules);
   }
 
   /**
@@ -100,12 +118,12 @@ export class Rules extends RuleChecker {
     const compiled = this.compiler.compile(options);
     if (!('sources' in compiled)) return compiled;
     this.remove(options.name);
-    const { chains, provenances, warn } = this;
-    const parts = { ...this.parts, chains, provenances, warn };
+    const { parts } = this;
     const rule = new RunningRule(compiled, parts);
     this.running.set(options.name, rule);
     if (!options.enable) return [];
-    if (options.silentForMs > 0)
+    if (options.windowMs > 0) rule.start((context) => this.loadedWindows.runnerFor(context));
+    else if (options.silentForMs > 0)
       rule.start((context) => new Alarms(context, parts, alarmsOf(earlier)?.silences ?? null));
     else rule.start((context) => new RuleForwarder(context, parts));
     return [];
@@ -147,21 +165,33 @@ export class Rules extends RuleChecker {
     if (rules.every((rule) => alarmsOf(rule) === null)) return;
     const { qos, origin } = publication;
     const passed = this.chains.passedBy(origin) ?? [];
-    const provenance = this.provenances.of(publication, passed.length > 0);
+    const provenance = this.parts.provenances.of(publication, passed.length > 0);
     const offer = (message: RefusedMessage): void => {
       for (const rule of rules) for (const result of rule.takeRefused(message)) offer(result);
     };
     this.chains.within(new ItemTally().draft(), () => offer({ input: publication, qos, origin, passed, provenance }));
   }
 
-  suspendAlarms(): void {
+  /** Nothing falls silent and no window times out just because the gateway no longer listens. */
+  suspend(): void {
+    this.windows?.suspend();
     for (const rule of this.running.values()) alarmsOf(rule)?.silences.suspend();
   }
 
   /** Dry-runs a rule on a sample with the real code; nothing is published. */
   test(options: RuleOptions, sample: RuleSample): RuleTrial | readonly RuleProblem[] {
     const compiled = this.compiler.compile(options);
-    return 'sources' in compiled ? tryRule(compiled, sample, () => this.parts.clock.now()) : compiled;
+    return 'sources' in compiled ? this.tryCompiled(compiled, sample, null) : compiled;
+  }
+
+  private tryCompiled(rule: CompiledRule, sample: RuleSample, properties: Properties | null): RuleTrial {
+    if (rule.options.windowMs > 0) return this.loadedWindows.trial(rule, sample, properties);
+    return tryRule(rule, sample, () => this.parts.clock.now(), properties);
+  }
+
+  private get loadedWindows(): RuleWindows {
+    if (this.windows === null) throw new GatewayError('GW-STATE', 'the code for windows is not loaded');
+    return this.windows;
   }
 
   /** The options of an existing rule. */
@@ -173,7 +203,7 @@ export class Rules extends RuleChecker {
   watch(options: RuleOptions, ms: number, most: number): Promise<{ sample: RuleSample; result: RuleTrial }[]> {
     const compiled = this.compiler.compile(options);
     if (!('sources' in compiled)) return Promise.resolve([]);
-    return watchRule(compiled, this.parts, ms, most);
+    return watchRule(compiled, this.parts, ms, most, (...message) => this.tryCompiled(compiled, ...message));
   }
 
   /** Sends what the throttles hold. One rule's output may be held again by each later rule of its chain. */
@@ -182,10 +212,18 @@ export class Rules extends RuleChecker {
       for (const { kind } of this.running.values()) if (kind instanceof RuleForwarder) kind.releaseThrottled();
   }
 
+  /** Call before the receivers stop. What is stored and has not left by then waits for the next start. */
+  pause(): void {
+    this.parts.outbox.pause();
+    this.releaseThrottled();
+  }
+
   stop(): void {
+    this.parts.outbox.pause();
     const before = new Map(this.running);
     for (const name of before.keys()) this.remove(name);
     for (const rule of before.values()) alarmsOf(rule)?.pause();
+    this.windows?.save();
   }
 }
 

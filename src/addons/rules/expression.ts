@@ -1,15 +1,15 @@
 // Rule expressions in CEL (Common Expression Language): compiled once, run per message. Made by compiler.ts. Neither
 // messages nor expressions can run code: the library interprets a checked syntax tree. Extensions to CEL: mixed numeric
-// types (JSON has only one), a string form of `now`, and round(), millis(), json() and keyBy(). Limits: expression
-// length and size; nested comprehensions by the message's largest list; regular expressions run in linear time. Source:
-// the cel-spec language definition; docs/guides/rules.md.
+// types (JSON has only one), a string form of `now`, and round(), millis(), json(), keyBy() and flatten(). Limits:
+// expression length and size; nested comprehensions by the message's largest list; regular expressions run in linear
+// time. Source: the cel-spec language definition; docs/guides/rules.md.
 import { Environment, type ParseResult } from '@marcbachmann/cel-js';
 import { MOST_VALUES, writeJson } from '../../base/text/json.ts';
 import { StepBudget } from '../../base/text/linear-pattern.ts';
 import { compilePattern } from '../../config/pattern.ts';
 import { timeInUtc } from '../../mqtt/time-value.ts';
 import { computeExactly, keepAllKeys } from './exact.ts';
-import { keyBy } from './items.ts';
+import { flatten, keyBy } from './items.ts';
 import { boundReads, isNode, largestIn, loopReads, MACROS, type SyntaxNode, TooMuchWork } from './loop-cost.ts';
 import { LoopErrors } from './loop-errors.ts';
 import { type FieldPath, pathsBelow } from './reads.ts';
@@ -38,7 +38,19 @@ export interface Scope {
   key: unknown;
   item: unknown;
   silent: boolean;
-  last: Date | null;
+  last: Date | number | null;
+}
+
+/** What `set` sees of a window, besides its topic and key. */
+export interface WindowSummary {
+  readonly start: Date;
+  readonly count: bigint;
+  readonly sum: number;
+  readonly mean: number;
+  readonly min: number;
+  readonly max: number;
+  readonly last: number;
+  readonly increase: number;
 }
 
 const MESSAGE = {
@@ -53,12 +65,16 @@ const MESSAGE = {
   now: 'google.protobuf.Timestamp',
 } as const;
 
-/** The variables and their types, by what an expression is about: a message, an item of `each`, or a silent topic. */
+/** The variables and their types, by what an expression is about: a message, an item, a silent topic or a window. */
 const VARIABLES = {
   message: MESSAGE,
   item: { ...MESSAGE, key: 'dyn', item: 'dyn' },
   alarm: { topic: 'string', silent: 'bool', last: 'dyn', now: MESSAGE.now },
-} as const satisfies Record<string, Partial<Record<keyof Scope, string>>>;
+  window: {
+    ...{ topic: 'string', key: 'string', start: MESSAGE.now, count: 'int', sum: 'double', mean: 'double' },
+    ...{ min: 'double', max: 'double', last: 'double', increase: 'double' },
+  },
+} as const satisfies Record<string, Partial<Record<keyof Scope | keyof WindowSummary, string>>>;
 
 export type ScopeKind = keyof typeof VARIABLES;
 
@@ -118,6 +134,8 @@ export class Expressions {
     environment.registerFunction('millis(google.protobuf.Timestamp): int', (time: Date) => BigInt(time.getTime()));
     environment.registerFunction('json(dyn): string', (value: unknown) => writeJson(value));
     environment.registerFunction('keyBy(dyn, string): map<string, dyn>', keyBy);
+    environment.registerFunction('flatten(dyn): map<string, dyn>', flatten);
+    environment.registerFunction('double(bool): double', Number);
     environment.registerFunction(`string.${LINEAR}(string): bool`, (text: string, source: string) =>
       (this.patterns.get(source) ?? /$^/).test(text),
     );
@@ -197,7 +215,7 @@ function isTimestampCall(args: unknown): args is unknown[] {
 }
 
 /** Reads what a table's column of times reads. As in CEL, an int counts seconds, unless it is too large for that. */
-function timestampOf(value: unknown): Date {
+export function timestampOf(value: unknown): Date {
   if (value instanceof Date) return value;
   const isInRange = (ms: number): boolean => ms >= TIME_RANGE.leastMs && ms <= TIME_RANGE.mostMs;
   if (typeof value === 'bigint' && isInRange(Number(value) * 1000)) return new Date(Number(value) * 1000);

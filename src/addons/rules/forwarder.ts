@@ -9,20 +9,24 @@ import type { CompiledRule } from './compiler.ts';
 import type { CountParts, RuleCounts } from './counts.ts';
 import { ItemTally, topicIn } from './items.ts';
 import type { KindContext, RuleKind, RuleMessage } from './kind.ts';
+import type { ResultOutbox } from './outbox.ts';
 import type { OutputParts, ResultContent, ResultSource, RuleOutput } from './output.ts';
 import { type Changes, TopicThrottle } from './pace.ts';
 import { asReading, isClearing, isRetainedAgain } from './repeats.ts';
-import type { RuleStatus } from './rules.ts';
+import type { RuleStatus, RuleStore } from './rules.ts';
 import { samplesOf } from './samples.ts';
 import { failureText, type ItemFailure, type ItemOutcome, type ItemResult, outcomeOfWhole, split } from './split.ts';
 import { failedRow, type RuleInput, Transform } from './transform.ts';
 
-export type RuleForwarderParts = OutputParts & CountParts;
+export type RuleForwarderParts = OutputParts &
+  CountParts & { readonly store: RuleStore; readonly outbox: ResultOutbox };
 
 interface Throttled extends ResultContent {
   readonly source: ResultSource;
   readonly tally: ItemTally | null;
   readonly bytes: number;
+  /** Its row in the outbox, or that of an acknowledged message which it has replaced; null if there is none. */
+  readonly row: number | null;
 }
 
 export class RuleForwarder implements RuleKind {
@@ -81,9 +85,13 @@ export class RuleForwarder implements RuleKind {
   }
 
   refusal(message: RuleMessage): DropCause | null {
-    const { chains } = this.parts;
+    const { chains, store } = this.parts;
     return chains.within((chains.tally ?? new ItemTally()).draft(), () => {
-      for (const result of this.wouldSend(message)) {
+      for (const result of this.wouldPass(message)) {
+        if (this.isHeld(result)) {
+          if (!this.isStored(message)) continue;
+          if (!store.journal.writing) return 'store-full';
+        }
         const refusal = this.output.refusal(result, message.chain, this.rule.options.qos ?? message.qos);
         if (refusal !== null) return refusal;
       }
@@ -92,17 +100,27 @@ export class RuleForwarder implements RuleKind {
   }
 
   takeRefused(message: RuleMessage): ResultContent[] {
-    return this.output.publishes ? this.wouldSend(message) : [];
+    return this.output.publishes ? this.wouldPass(message).filter((result) => !this.isHeld(result)) : [];
   }
 
-  /** The results that would leave at once. Call it within a draft tally. */
-  private wouldSend(message: RuleMessage): ResultContent[] {
+  /** The throttle never holds a dead letter. */
+  private isHeld(result: ResultContent): boolean {
+    return 'outcome' in result && this.throttle?.holds(result.state) === true;
+  }
+
+  /** Whether a result of the message is stored while the throttle holds it. */
+  private isStored({ qos }: RuleMessage): boolean {
+    return qos > 0 && this.rule.options.qos !== 0 && this.parts.store.journal.durable;
+  }
+
+  /** The results that `changed` would let pass. Call it within a draft tally. */
+  private wouldPass(message: RuleMessage): ResultContent[] {
     const { rule } = this;
     return (samplesOf(rule, message.input) ?? [message.input]).flatMap((input) => {
       const sample = { ...message, input };
       const due = (one: ItemOutcome): ResultContent | ResultContent[] => {
         if (one.outcome !== 'passed') return this.deadLetterOf(input, one) ?? [];
-        return this.throttle?.holds(one.state) === true || this.isUnchanged(one, false) ? [] : one;
+        return this.isUnchanged(one, false) ? [] : one;
       };
       if (rule.each !== null) return this.withItems(sample, (items) => items.flatMap(due));
       const whole = outcomeOfWhole(rule, this.idleTransform(), sample);
@@ -217,15 +235,20 @@ export class RuleForwarder implements RuleKind {
   private pass(result: ResultContent, message: RuleMessage, publication: Publication | null): void {
     const { state, topic, payload, properties } = result;
     const source = this.sourceOf(message);
-    if (this.throttle === null || this.throttle.allows(state)) {
+    const { outbox, chains } = this.parts;
+    // It must not overtake what the throttle held before a crash.
+    if (this.throttle === null || (this.throttle.allows(state) && !outbox.hasRestored)) {
       this.output.send(result, source, publication);
       return;
     }
-    const { tally } = this.parts.chains;
+    const { tally } = chains;
     const bytes = state.length + topic.length + payload.length + propertiesMemory(properties);
     // A repeat may take the place of the reading that it repeats, and must then give that reading's row.
     const held = { ...source, provenance: asReading(source.provenance) };
-    const kept = { state, topic, payload: new Uint8Array(payload), properties, source: held, tally, bytes };
+    const isStored = this.isStored(message);
+    const row = this.throttle.kept(state)?.row ?? (isStored ? outbox.newRow() : null);
+    const kept = { state, topic, payload: new Uint8Array(payload), properties, source: held, tally, bytes, row };
+    if (isStored && row !== null) outbox.keep(row, this.output, kept, held, publication);
     if (this.throttle.keep(state, kept)) this.counts.drop('throttled', topicIn(state), message.origin);
     else {
       this.counts.held.value++;
@@ -234,10 +257,11 @@ export class RuleForwarder implements RuleKind {
   }
 
   private sendLater(kept: Throttled): void {
-    const { turn, chains } = this.parts;
+    const { turn, chains, outbox } = this.parts;
     this.counts.held.value--;
     turn.enter();
-    chains.within(kept.tally, () => this.output.send(kept, kept.source, null));
+    chains.within(kept.tally, () => this.output.sendLater(kept, kept.source, kept.row !== null, null));
+    if (kept.row !== null) outbox.release(kept.row, this.output);
     turn.leave();
   }
 }

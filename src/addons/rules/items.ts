@@ -7,6 +7,9 @@ import type { Template } from '../../mqtt/template.ts';
 /** Items that a rule may take from one message, together with all the messages that other rules make of it. */
 export const MOST_ITEMS = 10_000;
 
+/** Every value repeats the names above it, so this bounds the work of flatten(), and also its depth. */
+const LONGEST_NAME = 512;
+
 export interface Items {
   /** The names of a map; null for a list. */
   readonly keys: readonly unknown[] | null;
@@ -39,6 +42,26 @@ export function keyBy(list: unknown, field: string): Map<string, unknown> {
   return named;
 }
 
+/**
+ * Makes one map of nested maps and lists, whose names and indexes it joins with "_". Any other value gets the name
+ * "value". Throws rather than leave a value out.
+ */
+export function flatten(value: unknown): Map<string, unknown> {
+  const flat = new Map<string, unknown>();
+  const add = ({ keys, values }: Items, prefix: string): void => {
+    for (let i = 0; i < values.length; i++) {
+      const name = prefix + String(keys === null ? i : keys[i]);
+      if (name.length > LONGEST_NAME) throw new Error(`flatten(): a name has more than ${LONGEST_NAME} characters`);
+      const inner = itemsIn(values[i]);
+      if (inner !== null) add(inner, `${name}_`);
+      else if (flat.has(name)) throw new Error(`flatten(): two values have the name ${JSON.stringify(name)}`);
+      else flat.set(name, values[i]);
+    }
+  };
+  add(itemsIn(value) ?? { keys: ['value'], values: [value] }, '');
+  return flat;
+}
+
 /** An item as a payload: text without quotes, anything else as JSON. Throws if it has no JSON form. */
 export function itemText(item: unknown): string {
   return typeof item === 'string' ? item : writeJson(item);
@@ -53,6 +76,12 @@ export function stateOf(topic: string, key: string): string {
 export function topicIn(state: string): string {
   const end = state.indexOf('\0');
   return end < 0 ? state : state.slice(0, end);
+}
+
+/** The key in a result of stateOf(); "" for a plain topic. */
+export function keyIn(state: string): string {
+  const end = state.indexOf('\0');
+  return end < 0 ? '' : state.slice(end + 1);
 }
 
 /** What a rule has made so far of one message and its descendants. */

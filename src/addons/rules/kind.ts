@@ -1,5 +1,6 @@
-// What a rule does with its messages depends on its kind: forwarder.ts passes them on, and alarms.ts reports their
-// absence. rule.ts subscribes for every kind, stops loops, and hands each message over through this interface.
+// What a rule does with its messages depends on its kind: forwarder.ts passes them on, alarms.ts reports their
+// absence, and windows/ sums them up. rule.ts subscribes for every kind, stops loops, and hands each message over
+// through this interface.
 
 import type { DropCause } from '../../base/drops.ts';
 import type { Publication } from '../../mqtt/message.ts';

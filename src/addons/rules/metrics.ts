@@ -28,7 +28,7 @@ export const RULE_METRICS = {
   },
   held: {
     name: 'tidegate_rule_held_messages',
-    text: 'Messages that the throttle of a rule holds until their interval has passed',
+    text: 'Messages that a rule holds until the interval of its throttle has passed, or their window is stored',
     type: 'gauge',
     unit: 'messages',
   },
@@ -41,6 +41,30 @@ export const RULE_METRICS = {
   silent: {
     name: 'tidegate_rule_silent_topics',
     text: 'Topics that a rule with silent_for has reported as silent',
+    type: 'gauge',
+    unit: 'items',
+  },
+  readings: {
+    name: 'tidegate_rule_readings_total',
+    text: 'Readings that a rule has added to its windows',
+    type: 'counter',
+    unit: 'messages',
+  },
+  untimed: {
+    name: 'tidegate_rule_untimed_readings_total',
+    text: 'Readings without a usable time, for which a window has used the time of arrival',
+    type: 'counter',
+    unit: 'messages',
+  },
+  windows: {
+    name: 'tidegate_rule_windows_total',
+    text: 'Windows that a rule has closed',
+    type: 'counter',
+    unit: 'messages',
+  },
+  series: {
+    name: 'tidegate_rule_series',
+    text: 'Topics or items for which a rule keeps windows',
     type: 'gauge',
     unit: 'items',
   },

@@ -20,7 +20,7 @@ import type { RuleCounts } from './counts.ts';
 import { type ItemTally, topicIn } from './items.ts';
 import type { Changes } from './pace.ts';
 import type { Provenance, Provenances } from './repeats.ts';
-import type { RuleOptions, RuleTargets } from './rules.ts';
+import type { RuleOutlet, RuleTargets } from './rules.ts';
 
 export interface OutputParts {
   readonly turn: Turn;
@@ -65,9 +65,9 @@ export class RuleOutput implements Flushable {
   readonly publishes: boolean;
   /** What `changed` remembers. A result that does not reach its target is forgotten there. */
   readonly changes: Changes | null;
-  private readonly options: RuleOptions;
+  readonly options: RuleOutlet;
+  readonly counts: RuleCounts;
   private readonly parts: OutputParts;
-  private readonly counts: RuleCounts;
   private readonly chosen: readonly ChosenTarget[];
   /** Results are published at the end of the turn, so that they never overtake their input message. */
   private pending: Pending[] = [];
@@ -76,7 +76,7 @@ export class RuleOutput implements Flushable {
   /** See beginItems(). */
   private itemsArrived: ArrivalTime | null = null;
 
-  constructor(options: RuleOptions, parts: OutputParts, counts: RuleCounts, changes: Changes | null) {
+  constructor(options: RuleOutlet, parts: OutputParts, counts: RuleCounts, changes: Changes | null) {
     this.options = options;
     this.parts = parts;
     this.counts = counts;
@@ -116,6 +116,20 @@ export class RuleOutput implements Flushable {
       if (input !== null && input.qos > 0 && held !== null && (held.open || held.outcome >= 0x80))
         input.hold().follow(held);
     }
+  }
+
+  /**
+   * Sends a result whose messages were answered earlier.
+   * @param isOwed they were acknowledged, so a receiver that would refuse the result must take it all the same
+   * @param arrived the time of its row in a table; null = now
+   */
+  sendLater(result: ResultContent, source: ResultSource, isOwed: boolean, arrived: ArrivalTime | null): void {
+    const cause = new Publication(NOBODY);
+    cause.qos = isOwed ? 1 : 0;
+    cause.unrepeatable = !isOwed;
+    cause.delayMs = UNHURRIED;
+    cause.arrived = arrived;
+    this.send(result, source, cause);
   }
 
   /** Whether the results stay on their topics as retained values. */

@@ -114,6 +114,11 @@ export class TopicThrottle<T extends { readonly bytes: number }> {
     return this.waits.has(shortened(topic));
   }
 
+  /** The message that waits for the end of the topic's interval. */
+  kept(topic: string): T | null {
+    return this.waits.get(shortened(topic))?.kept ?? null;
+  }
+
   /** Whether a message on this topic may be sent now; if not, call keep() to send it later. */
   allows(topic: string): boolean {
     const key = shortened(topic);

@@ -25,14 +25,20 @@ export interface RefusedMessage extends Omit<SplitInput, 'source'> {
   readonly provenance: Provenance;
 }
 
+export function contextOf(rule: CompiledRule, parts: OutputParts & CountParts): KindContext {
+  const { options, changed } = rule;
+  const counts = new RuleCounts(options, parts);
+  const output = new RuleOutput(options, parts, counts, changed === null ? null : new Changes(options.by));
+  return { rule, counts, output };
+}
+
 export class RunningRule {
   readonly options: RuleOptions;
   /** null until the rule has started. */
   kind: RuleKind | null = null;
   private readonly rule: CompiledRule;
   private readonly parts: RuleParts;
-  private readonly counts: RuleCounts;
-  private readonly output: RuleOutput;
+  private readonly context: KindContext;
   private client: LocalClient | null = null;
   private readonly subscriptions: LocalSubscription[] = [];
   private readonly taps: (() => void)[] = [];
@@ -43,14 +49,13 @@ export class RunningRule {
     this.options = options;
     this.rule = rule;
     this.parts = parts;
-    this.counts = new RuleCounts(options, parts);
-    this.output = new RuleOutput(options, parts, this.counts, rule.changed === null ? null : new Changes(options.by));
+    this.context = contextOf(rule, parts);
   }
 
   /** Subscribes. A message that matches several filters is handled only by the first. */
   start(makeKind: (context: KindContext) => RuleKind): void {
-    const { parts, rule, options, counts, output } = this;
-    const kind = makeKind({ rule, counts, output });
+    const { parts, rule, options } = this;
+    const kind = makeKind(this.context);
     this.kind = kind;
     kind.start();
     if (kind.needsProvenance) parts.provenances.watchers++;
@@ -78,7 +83,7 @@ export class RunningRule {
     for (const subscription of this.subscriptions) this.client?.unsubscribe(subscription);
     for (const end of this.taps) end();
     this.kind?.stop();
-    this.output.flush();
+    this.context.output.flush();
     if (this.client !== null && this.kind?.needsProvenance) this.parts.provenances.watchers--;
     this.client?.close();
     this.client = null;
@@ -86,7 +91,7 @@ export class RunningRule {
 
   status(): RuleStatus {
     const { name, enable, from, to } = this.options;
-    return { name, enabled: enable, from, to, ...this.counts.status(), ...this.kind?.status() };
+    return { name, enabled: enable, from, to, ...this.context.counts.status(), ...this.kind?.status() };
   }
 
   /** Counts it as a sign of life. Returns the results that it would have published, and changes nothing else. */
@@ -156,8 +161,8 @@ export class RunningRule {
     if (before.at(-1) === name) return null;
     const chain = chains.extend(before, name);
     if (chain !== null) return chain;
-    this.counts.matched.value++;
-    this.counts.drop('loop', topic, origin);
+    this.context.counts.matched.value++;
+    this.context.counts.drop('loop', topic, origin);
     warn('warn', 'RULE-LOOP', { rule: name, topic, rules: [...before, name], most: LONGEST_CHAIN });
     return null;
   }

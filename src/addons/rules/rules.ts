@@ -4,10 +4,12 @@
 
 import type { DropCause } from '../../base/drops.ts';
 import type { ChosenTarget } from '../../base/receivers.ts';
+import type { StateTables } from '../../broker/broker.ts';
 import type { RuleConfig } from '../../config/config.ts';
 import type { ArrivalTime } from '../../mqtt/arrival-time.ts';
 import type { Hold, Publication, Taker } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
+import type { Journal } from '../../store/store.ts';
 
 /** A receiver to which a rule sends without a topic. base/receivers.ts declares the kinds. */
 export interface RuleTarget {
@@ -15,6 +17,12 @@ export interface RuleTarget {
   refusal(): DropCause | null;
   /** May hold the result, and copies what it keeps. @param arrived when its input came; null = just now */
   take(result: Publication, arrived: ArrivalTime | null): void;
+}
+
+/** What rules need of the store. */
+export interface RuleStore {
+  readonly tables: StateTables;
+  readonly journal: Pick<Journal, 'durable' | 'writing' | 'barrierAll' | 'whenDurable' | 'gather' | 'join'>;
 }
 
 /** What rules need of the gateway, apart from the broker. */
@@ -31,6 +39,9 @@ export interface RuleTargets {
 /** One rule; the configuration's RuleConfig is compatible. */
 export type RuleOptions = Omit<RuleConfig, 'places' | 'source'>;
 
+/** The keys of a rule that say where its results go. */
+export type RuleOutlet = Pick<RuleOptions, 'name' | 'to' | 'toNng' | 'toWebhook' | 'toTable' | 'retain'>;
+
 /** A rule's statistics since its creation. */
 export interface RuleStatus {
   readonly name: string;
@@ -40,12 +51,15 @@ export interface RuleStatus {
   readonly matched: number;
   readonly passed: number;
   readonly dropped: Readonly<Record<string, number>>;
-  /** Columns that were left NULL by a failure; only for a rule with a table or with `silent_for`. */
+  /** Columns that were left NULL by a failure; only for a rule with a table, `silent_for` or `window`. */
   readonly failedColumns?: number;
   readonly lastError: { readonly atMs: number; readonly topic: string; readonly text: string } | null;
   /** Only with `silent_for`: the topics that it watches, and how many of them are silent. */
   readonly watched?: number;
   readonly silent?: number;
+  /** Only with `window`: its series, and the readings for which it has used the time of arrival instead of `time`. */
+  readonly series?: number;
+  readonly untimed?: number;
 }
 
 /** A topic that a rule has reported as silent. */
@@ -59,6 +73,8 @@ export interface SilentTopic {
 export interface RuleSample {
   readonly topic: string;
   readonly payload: Uint8Array;
+  /** The payloads of further messages on the same topic. */
+  readonly further?: readonly Uint8Array[];
   readonly qos: Qos;
   readonly retain: boolean;
   readonly clientId: string;
@@ -67,7 +83,7 @@ export interface RuleSample {
 
 /** A rule's output for a sample, or the reason there is none. */
 export type RuleTrial = OneTrial & {
-  /** The outcomes of items, or of several samples. The trial itself is that of the first that passes, or the first. */
+  /** The outcomes of items, samples or windows. The trial itself is that of the first that passes, or the first. */
   readonly items?: readonly (OneTrial & { readonly key: string })[];
   /** With `silent_for`: the sample is a sign of life, and the result is the alarm that follows if no other comes. */
   readonly afterMs?: number;

@@ -62,6 +62,16 @@ export function outcomeOfWhole(rule: CompiledRule, transform: Transform, message
 
 /** Returns at least one outcome, and adds the items to `count`. A message that would exceed a limit gives no result. */
 export function split(rule: CompiledRule, transform: Transform, message: SplitInput, count: ItemCount): ItemOutcome[] {
+  return mapItems(transform, message, count, (items) => outcomesOf(rule, transform, message, items, count));
+}
+
+/** Reads a message and gives its items to `map`, or returns the one failure of the whole message. */
+export function mapItems<T>(
+  transform: Transform,
+  message: SplitInput,
+  count: ItemCount,
+  map: (items: Items) => T[],
+): T[] | ItemFailure[] {
   const { input, qos, origin } = message;
   const read = transform.read(input, qos, origin.clientId, origin.username);
   if (read !== 'passed') return whole(read, transform.error, transform.isUnread);
@@ -79,13 +89,13 @@ export function split(rule: CompiledRule, transform: Transform, message: SplitIn
   const { stackTraceLimit } = Error;
   Reflect.set(Error, 'stackTraceLimit', 0);
   try {
-    return outcomesOf(rule, transform, message, items, count);
+    return map(items);
   } finally {
     Reflect.set(Error, 'stackTraceLimit', stackTraceLimit);
   }
 }
 
-function whole(outcome: ItemFailure['outcome'], error: string, isUnread = false): ItemOutcome[] {
+function whole(outcome: ItemFailure['outcome'], error: string, isUnread = false): ItemFailure[] {
   return [{ outcome, key: null, error, isUnread }];
 }
 

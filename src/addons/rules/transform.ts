@@ -13,7 +13,7 @@ import { capturesOf, fillFromJson, fillTemplate } from '../../mqtt/template.ts';
 import { isTopicName } from '../../mqtt/topic.ts';
 import type { CompiledRule, RuleSource } from './compiler.ts';
 import { mayHideType, withPlainTypes } from './exact.ts';
-import type { Scope } from './expression.ts';
+import type { Expression, Scope, WindowSummary } from './expression.ts';
 import { type Items, itemsIn, itemText, MOST_ITEMS, stateOf } from './items.ts';
 import { TooMuchWork } from './loop-cost.ts';
 import { type ChangedValue, numberIn } from './pace.ts';
@@ -74,7 +74,7 @@ export class Transform {
   error = '';
   /** With `error`: the message is too large or cannot be decoded, so it is unknown what the rule would make of it. */
   isUnread = false;
-  /** For a row or an alarm: the keys of `set` that failed and are NULL. `error` describes the last of them. */
+  /** For a row, an alarm or a window: the keys of `set` that failed and are NULL. `error` describes the last one. */
   private readonly failedColumns: string[] = [];
   private readonly rule: CompiledRule;
   private readonly now: () => number;
@@ -94,6 +94,8 @@ export class Transform {
     last: null,
   };
   private readonly keys: readonly string[];
+  /** With `each`: the expressions that run for every item. */
+  private readonly perItem: readonly Expression[];
   /** Whether `set` has "*". Keys can then repeat, and the last value wins. */
   private readonly spreads: boolean;
   private readonly needs: Readonly<Record<'payload' | 'rawPayload' | 'properties' | 'now', boolean>>;
@@ -117,6 +119,10 @@ export class Transform {
     this.keys = rule.set.map(([name]) => `${JSON.stringify(name)}:`);
     this.spreads = rule.set.some(([name]) => name === '*');
     const { names, options } = rule;
+    const fields = options.windowMs > 0 ? [] : rule.set.map(([, expression]) => expression);
+    this.perItem = [rule.where, rule.changed, rule.observes, rule.value, rule.time, ...fields].filter(
+      (one) => one !== null,
+    );
     this.keeps = rule.each !== null || options.toNng !== '' || options.toWebhook;
     const payload = names.has('payload') || options.payload === 'json';
     this.needs = {
@@ -190,10 +196,8 @@ export class Transform {
 
   /** Call before runItem(); false if the expressions would take too long for all these items: see `error`. */
   beginItems({ values }: Items): boolean {
-    const { where, changed, observes, set, options } = this.rule;
     try {
-      for (const one of [where, changed, observes, ...set.map(([, expression]) => expression)])
-        one?.beginItems(this.scope, values, options.maxValues);
+      for (const one of this.perItem) one.beginItems(this.scope, values, this.rule.options.maxValues);
       return true;
     } catch (error) {
       this.error = `each: ${textOf(error)}`;
@@ -208,17 +212,56 @@ export class Transform {
     return this.result(source, input);
   }
 
+  /** As runItem(), but only up to `where`. */
+  selectItem(key: unknown, item: unknown): TransformOutcome {
+    this.scope.key = key;
+    this.scope.item = item;
+    return this.filter();
+  }
+
+  /** What a window sums up of the message or item at hand; undefined: see `error`. */
+  readingValue(): unknown {
+    const { value, each, options } = this.rule;
+    try {
+      if (value !== null) return value.evaluate(this.scope, options.maxValues) ?? null;
+      return (each === null ? this.scope.payload : this.scope.item) ?? null;
+    } catch (error) {
+      this.fail('value', error);
+      return undefined;
+    }
+  }
+
+  /** The value of `time` for the message or item at hand; null if it fails. */
+  readingTime(): unknown {
+    try {
+      return this.rule.time?.evaluate(this.scope, this.rule.options.maxValues);
+    } catch {
+      return null;
+    }
+  }
+
+  /** As runAlarm(), for the result of a window. */
+  runWindow(source: RuleSource, topic: string, key: string, summary: WindowSummary): TransformOutcome {
+    Object.assign(this.scope, summary);
+    this.scope.key = key;
+    return this.report(source, topic);
+  }
+
   /**
    * As run(), for the report on a watched topic. A report must not get lost, so a field whose expression fails is null,
    * as in a row.
    */
   runAlarm(source: RuleSource, topic: string, silent: boolean, lastMs: number | null): TransformOutcome {
     const { scope } = this;
-    scope.topic = topic;
-    this.isUnparsed = false;
     scope.silent = silent;
     scope.last = lastMs === null ? null : new Date(lastMs);
     if (this.needs.now) scope.now = new Date(this.now());
+    return this.report(source, topic);
+  }
+
+  private report(source: RuleSource, topic: string): TransformOutcome {
+    this.scope.topic = topic;
+    this.isUnparsed = false;
     this.failedColumns.length = 0;
     const built = this.rule.options.toTable === '' ? this.build(NO_INPUT) : this.buildRow();
     return built === 'passed' ? this.fillTopic(source, topic) : built;
@@ -345,7 +388,7 @@ export class Transform {
       } catch (error) {
         if (rule.options.lenient) continue;
         this.error = `set.${name}: ${this.explained(textOf(error))}`;
-        if (rule.options.silentForMs === 0) return 'error';
+        if (input !== NO_INPUT) return 'error';
         this.failedColumns.push(name);
         if (spread === null) json += `${json.length > 1 ? ',' : ''}${keys[i]}null`;
         else if (name !== '*') spread.set(name, 'null');

@@ -5,7 +5,7 @@ import type { Broker } from '../../broker/broker.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import type { Properties } from '../../mqtt/property.ts';
 import { ALARM_QOS } from './alarms.ts';
-import type { CompiledRule, RuleSource } from './compiler.ts';
+import { type CompiledRule, type RuleSource, sourceFor } from './compiler.ts';
 import type { OneTrial, RuleSample, RuleTargets, RuleTrial } from './rules.ts';
 import { samplesOf } from './samples.ts';
 import { type ItemOutcome, type ItemResult, type SplitInput, split } from './split.ts';
@@ -15,6 +15,8 @@ import { type RuleInput, Transform, type TransformOutcome } from './transform.ts
 const MOST_BYTES = 1 << 20;
 /** What the outcome of an item counts towards that, besides its payload. */
 const ITEM_BYTES = 100;
+
+export const UNMATCHED: OneTrial = { outcome: 'filtered', reason: 'the topic matches no filter in from' };
 
 export interface WatchParts {
   readonly broker: Pick<Broker, 'attach'>;
@@ -28,6 +30,7 @@ export function watchRule(
   { broker, clock, targets }: WatchParts,
   ms: number,
   most: number,
+  tryOne: (sample: RuleSample, properties: Properties | null) => RuleTrial,
 ): Promise<{ sample: RuleSample; result: RuleTrial }[]> {
   const found: { sample: RuleSample; result: RuleTrial }[] = [];
   const client = broker.attach({ clientId: 'rule-watch', username: null, kind: 'api', bridge: null, trusted: true });
@@ -43,7 +46,7 @@ export function watchRule(
     const timer = clock.after(ms, end);
     const take = (sample: RuleSample, properties: Properties | null = null): void => {
       if (found.length >= most || bytes > MOST_BYTES) return;
-      const result = tryRule(rule, sample, () => clock.now(), properties);
+      const result = tryOne(sample, properties);
       bytes += sample.payload.length;
       for (const item of result.items ?? []) bytes += ITEM_BYTES + ('payload' in item ? item.payload.length : 0);
       found.push({ sample, result });
@@ -86,15 +89,21 @@ export function tryRule(
   now: () => number,
   properties: Properties | null = null,
 ): RuleTrial {
-  const { topic, payload, retain } = sample;
-  const source = rule.sources.find((one) => one.takes(topic) || one.bridge !== null);
-  if (source === undefined) return { outcome: 'filtered', reason: 'the topic matches no filter in from' };
-  const input = { topic, buffer: payload, payloadStart: 0, payloadEnd: payload.length, retain, properties };
-  const inputs = (rule.options.silentForMs === 0 && samplesOf(rule, input)) || [input];
-  const trials = inputs.map((one) => tryInput(rule, source, one, sample, now));
+  const source = sourceFor(rule, sample.topic);
+  if (source === undefined) return UNMATCHED;
+  const trials = inputsOf(rule, sample, properties).map((one) => tryInput(rule, source, one, sample, now));
   if (trials.length === 1) return trials[0];
   const items = trials.flatMap((one, i) => one.items ?? { key: String(i), ...one });
   return { ...(trials.find(({ outcome }) => outcome === 'passed') ?? trials[0]), items };
+}
+
+/** The messages that a rule sees in a sample. */
+export function inputsOf(rule: CompiledRule, sample: RuleSample, properties: Properties | null): RuleInput[] {
+  const { topic, retain } = sample;
+  return [sample.payload, ...(sample.further ?? [])].flatMap((buffer) => {
+    const input = { topic, buffer, payloadStart: 0, payloadEnd: buffer.length, retain, properties };
+    return (rule.options.silentForMs === 0 && samplesOf(rule, input)) || [input];
+  });
 }
 
 function tryInput(
@@ -150,7 +159,7 @@ function tryAlarm(
   return { ...alarm, withoutLast: Uint8Array.from(transform.payload) };
 }
 
-function resultIn(rule: CompiledRule, transform: Transform, qos: Qos): OneTrial {
+export function resultIn(rule: CompiledRule, transform: Transform, qos: Qos): OneTrial {
   const { topic, payload } = transform;
   return passed(rule, { topic, payload: Uint8Array.from(payload), nulls: transform.nulls() }, qos);
 }
@@ -171,7 +180,7 @@ function passed(
   };
 }
 
-function failure(outcome: Exclude<TransformOutcome, 'passed'>, error: string): OneTrial {
+export function failure(outcome: Exclude<TransformOutcome, 'passed'>, error: string): OneTrial {
   if (outcome === 'filtered') return { outcome, reason: 'where is false' };
   return { outcome: 'error', reason: outcome === 'error' ? error : outcome };
 }

@@ -47,6 +47,8 @@ const ENTRIES: Entries = {
   ...Object.fromEntries(RECEIVER_KINDS.flatMap((kind) => Object.entries(entriesOf(kind)))),
   tidegate_rule_matched_total: [rule, 'offered'],
   tidegate_rule_alarms_total: [rule, 'offered'],
+  tidegate_rule_windows_total: [rule, 'offered'],
+  tidegate_rule_readings_total: [rule, 'delivered'],
   tidegate_rule_passed_total: [rule, 'delivered'],
   tidegate_rule_held_messages: [rule, 'queued'],
   tidegate_rule_dropped_total: [rule, 'dropped'],

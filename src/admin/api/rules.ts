@@ -45,6 +45,8 @@ const RULE_FIELDS = {
   last_error: v.nullable(v.object({ at: TEXT, topic: TEXT, text: TEXT })),
   watched: v.optional(INT),
   silent: v.optional(INT),
+  series: v.optional(INT),
+  untimed: v.optional(INT),
 };
 /** The other members are the keys of the rule's block. */
 const RULE_STATUS = open(RULE_FIELDS);
@@ -63,6 +65,7 @@ export const SAMPLE = {
 };
 const DOCUMENT = configBlock('Rule');
 const SECONDS = `above 0 and at most ${MOST_SECONDS}`;
+const PAYLOADS = `a list of 1 to ${MOST_MESSAGES} texts`;
 const LIVE = v.object({
   seconds: v.optional(v.pipe(v.number(SECONDS), v.gtValue(0, SECONDS), v.maxValue(MOST_SECONDS, SECONDS)), 5),
   count: v.optional(whole(1, MOST_MESSAGES), 10),
@@ -74,6 +77,10 @@ const TRIAL = given(
     qos: v.optional(QOS, 0),
     payload: v.optional(TEXT, ''),
     payload_base64: v.optional(BASE64),
+    // Several messages of the topic, as for a window. They take the place of `payload`.
+    payloads: v.optional(
+      v.pipe(v.array(TEXT, PAYLOADS), v.minLength(1, PAYLOADS), v.maxLength(MOST_MESSAGES, PAYLOADS)),
+    ),
     retain: v.optional(v.fallback(FLAG, false), false),
     clientid: v.optional(v.fallback(TEXT, ''), ''),
     username: v.optional(v.fallback(v.nullable(TEXT), null), null),
@@ -124,6 +131,8 @@ function shown({
   lastError,
   watched,
   silent,
+  series,
+  untimed,
   config,
 }: RunningRuleView): RuleStatusJson {
   const error =
@@ -133,7 +142,8 @@ function shown({
   const document = { from: [...from], to, ...config };
   const counts = { matched, passed, dropped: { ...dropped }, ...(watched !== undefined && { watched, silent }) };
   const nulls = failedColumns === undefined ? {} : { failed_columns: failedColumns };
-  return { ...counts, ...nulls, last_error: error, ...document, name, enable: enabled };
+  const windows = series === undefined ? {} : { series, untimed };
+  return { ...counts, ...nulls, ...windows, last_error: error, ...document, name, enable: enabled };
 }
 
 function silentRow({ topic, lastMs }: SilentTopic): SilentTopicJson {
@@ -193,8 +203,10 @@ export const RULE_ROUTES = [
         return { data };
       }
       if (topic === undefined) return fail('missing', 'topic', '/topic');
-      const payload = body.payload_base64 ?? Buffer.from(body.payload);
-      const tried = await rules.test({ rule, sample: { topic, payload, qos, retain, clientId, username } });
+      const [payload, ...further] = body.payloads?.map((text) => Buffer.from(text)) ?? [
+        body.payload_base64 ?? Buffer.from(body.payload),
+      ];
+      const tried = await rules.test({ rule, sample: { topic, payload, further, qos, retain, clientId, username } });
       return tried.ok ? { data: triedFields(tried.result) } : refuse(tried.problems, '/rule');
     },
   }),

@@ -24,7 +24,7 @@ import {
 
 interface TestOptions {
   readonly topic?: string;
-  readonly payload?: string;
+  readonly payload?: string[];
   readonly qos?: string;
   readonly live?: string;
   readonly count?: string;
@@ -53,6 +53,12 @@ const SILENT_COUNT: Column<RuleStatusJson> = {
   value: ({ silent, watched }) => (watched === undefined ? null : `${silent} of ${watched}`),
 };
 
+const WINDOW_COUNTS: readonly Column<RuleStatusJson>[] = [
+  column('SERIES', 'series', true),
+  { title: 'LATE', value: ({ series, dropped }) => (series === undefined ? null : (dropped.late ?? 0)), right: true },
+  column('NO TIME', 'untimed', true),
+];
+
 const SILENT_COLUMNS: readonly Column<SilentTopicJson>[] = [
   column('TOPIC', 'topic'),
   { title: 'LAST MESSAGE', value: ({ last }) => last ?? 'unknown' },
@@ -68,7 +74,12 @@ const ITEM_COLUMNS: readonly Column<ItemOutcomeJson>[] = [
 async function list(work: Work): Promise<void> {
   const { data } = await work.call('GET /rules');
   const isWatching = data.some(({ watched }) => watched !== undefined);
-  show(work, data, isWatching ? COLUMNS.toSpliced(-1, 0, SILENT_COUNT) : COLUMNS);
+  const hasWindows = data.some(({ series }) => series !== undefined);
+  show(
+    work,
+    data,
+    COLUMNS.toSpliced(-1, 0, ...(isWatching ? [SILENT_COUNT] : []), ...(hasWindows ? WINDOW_COUNTS : [])),
+  );
 }
 
 function trialText(trial: Partial<LiveOutcomeJson>): string {
@@ -86,12 +97,12 @@ function trialText(trial: Partial<LiveOutcomeJson>): string {
 async function test(work: Work, options: TestOptions, which: string): Promise<void> {
   const isFile = which === '-' || /[./\\]/.test(which);
   const rule = isFile ? await documentOf(which, work.io) : which;
-  const { topic, payload, qos = '0', live, count = '10' } = options;
+  const { topic, payload: payloads = [''], qos = '0', live, count = '10' } = options;
   if ((topic === undefined) === (live === undefined))
     throw new GatewayError('CLI-USAGE', 'either --topic (with --payload) or --live SECONDS is required');
   const body =
     live === undefined
-      ? { rule, topic, payload: payload ?? '', qos: Number(qos) as Qos }
+      ? { rule, topic, ...(payloads.length > 1 ? { payloads } : { payload: payloads[0] }), qos: Number(qos) as Qos }
       : { rule, live: { seconds: Number(live), count: Number(count) } };
   const { data } = await work.call('POST /rules/test', { body });
   const results: readonly Partial<LiveOutcomeJson>[] = 'outcome' in data ? [data] : data;
@@ -136,7 +147,11 @@ export function addRuleCommands(ctl: Command, add: Adder): void {
     (work, options, [which]) => test(work, options, which),
   )
     .option('--topic <topic>', 'topic of a sample')
-    .option('--payload <text>', 'payload of the sample')
+    .option(
+      '--payload <text>',
+      'payload of the sample; repeat it for several, as for a window',
+      (text, texts: string[] = []) => [...texts, text],
+    )
     .option('--qos <qos>', 'QoS of the sample')
     .option('--live <seconds>', 'test it on live messages for this many seconds')
     .option('--count <n>', 'maximum number of messages (default: 10)');

@@ -10,11 +10,13 @@ import { checkEffects } from '../effects.ts';
 import type { RuleConfig } from '../rules.ts';
 import { effective } from '../schema/effective.ts';
 import type { ValueOf } from '../schema/key.ts';
-import { type CheckedRules, REPUB, REPUB_SERVER, RULE } from '../schema/rules.ts';
+import { type CheckedRules, DAY_MS, REPUB, REPUB_SERVER, RULE } from '../schema/rules.ts';
 import type { CheckedRoot } from '../schema/schema.ts';
 import type { Sink } from '../sink.ts';
 import { readSql } from '../text/rule-sql.ts';
 import { checkRowRule } from './tables.ts';
+
+const MIN_WINDOW_MS = 1000;
 
 /** Whether a connection to this loopback address reaches the gateway's own broker. */
 type OwnAddressTest = (server: BrokerUrl) => boolean;
@@ -41,9 +43,12 @@ export function buildRule(name: string, block: ValueOf<typeof RULE>, sink: Sink)
   if (rule.toTable !== '') checkRowRule(block, sink);
   else if (rule.to === '' && targetsOf(rule).length === 0) sink.refuse(block, 'to', PHRASES.needsTarget);
   checkKind(rule, block, sink);
+  if (rule.windowMs > 0) checkWindow(rule, block, sink);
   if (rule.each !== '') checkEach(rule, block, sink);
   const places = Object.fromEntries(
-    ['from', 'each', 'where', 'set', 'to', 'changed'].map((key) => [key, sink.at(block, key)] as const),
+    ['from', 'each', 'where', 'set', 'to', 'changed', 'value', 'time'].map(
+      (key) => [key, sink.at(block, key)] as const,
+    ),
   );
   return { ...rule, name, places, source: sink.at(block) };
 }
@@ -66,6 +71,26 @@ function checkKind(
   const field = ofItem ?? /\{json:[^{}]+\}/.exec(rule.to)?.[0];
   if (field !== undefined)
     sink.refuse(block, 'to', `${field} cannot be used with silent_for, because a silent topic has no message`);
+}
+
+/** Refuses a length that does not fit into a day, and the keys that need single messages. */
+function checkWindow(
+  rule: Pick<RuleConfig, 'windowMs' | 'silentForMs' | 'throttleMs' | 'changed' | 'to'>,
+  block: object,
+  sink: Sink,
+): void {
+  if (rule.windowMs < MIN_WINDOW_MS || DAY_MS % rule.windowMs !== 0)
+    sink.refuse(block, 'window', 'must be at least 1s and divide a day, as 10s, 1m, 15m, 1h and 1d do');
+  const others = { silent_for: rule.silentForMs > 0, throttle: rule.throttleMs > 0, changed: rule.changed !== '' };
+  for (const [key, isSet] of Object.entries(others))
+    if (isSet) sink.refuse(block, key, 'cannot be used with window; put it into a second rule that reads the results');
+  const [field, kind, path] = /\{(json|item):([^{}]+)\}/.exec(rule.to) ?? [];
+  const advice =
+    kind === 'json'
+      ? `give each device a topic first, in a rule with to = "device/${field}", and read "device/+" here`
+      : `name the items with each = "keyBy(..., '${path}')", and write {key}`;
+  if (field !== undefined)
+    sink.refuse(block, 'to', `${field} cannot be used with window, whose result stands for many messages; ${advice}`);
 }
 
 /** Refuses what can give no item, and what only looks like a placeholder of an item. */
@@ -127,6 +152,10 @@ const DEFAULTS = {
   retain: false,
   each: '',
   silentForMs: 0,
+  windowMs: 0,
+  value: '',
+  time: '',
+  waitMs: null,
   changed: '',
   by: 0,
   throttleMs: 0,

@@ -15,6 +15,7 @@ import { OWN_LANGUAGE } from './notation.ts';
 import { MAX_KEEP_MS } from './record.ts';
 import { ALWAYS, anyOf, type Condition, hasFields, isSet, isUnset, never } from './when.ts';
 
+export const DAY_MS = 86_400_000;
 export const REPUB_SERVER = 'mqtt-tcp://localhost:1883';
 
 function checkFrom(filter: string): string | null {
@@ -51,6 +52,37 @@ export const RULE = block(
       max: MAX_KEEP_MS,
       text: 'Forward nothing, but report each topic that has had no message for this time. 0 = off.',
       when: ALWAYS,
+    }),
+    window: duration({
+      default: '0',
+      max: DAY_MS,
+      text:
+        'Send one summary of each topic or item for every window of this length, and no single messages. ' +
+        'It must divide a day. 1d is the local day. 0 = off.',
+      when: ALWAYS,
+    }),
+    value: text({
+      default: '',
+      text: 'CEL expression for the number that a window sums up. Empty = the item, or the payload.',
+      example: 'payload.temp',
+      notation: OWN_LANGUAGE,
+      when: isSet('window'),
+    }),
+    time: text({
+      default: '',
+      text: 'CEL expression for the time of a reading, which chooses its window. Empty = the time of arrival.',
+      example: 'payload.time',
+      notation: OWN_LANGUAGE,
+      when: isSet('window'),
+    }),
+    wait: duration({
+      default: null,
+      max: MAX_KEEP_MS,
+      text:
+        'How long a window stays open after its end, its last reading and the start of the gateway. ' +
+        'Absent = one window with time, otherwise 0.',
+      example: '5m',
+      when: isSet('window'),
     }),
     where: text({
       default: '',
@@ -123,7 +155,7 @@ export const RULE = block(
     }),
     qos: digit([0, 1, 2], {
       default: null,
-      text: 'QoS of the result. Absent = that of the message, or 1 with silent_for.',
+      text: 'QoS of the result. Absent = that of the message, or 1 with silent_for or window.',
       example: 1,
       when: ALWAYS,
     }),

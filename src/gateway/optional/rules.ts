@@ -1,7 +1,6 @@
 // The part that runs the rules, wired to the broker and to their other targets. The engine is loaded with the
 // first rule. REST and console list, edit and test rules through it.
 
-import type { SilenceParts } from '../../addons/rules/alarms.ts';
 import type { RuleProblem } from '../../addons/rules/compiler.ts';
 import type { Rules } from '../../addons/rules/engine.ts';
 import type { PayloadDecoder, RuleOptions, RuleTarget, RuleTargets, SilentTopic } from '../../addons/rules/rules.ts';
@@ -26,6 +25,7 @@ import { ConfigError, formatProblem, type Problem } from '../../config/problem.t
 import type { RuleConfig } from '../../config/rules.ts';
 import { withNode } from '../../config/text/node.ts';
 import { isTree, type Tree } from '../../config/tree.ts';
+import { UNSENT_TABLE, WINDOW_TABLE } from '../../mqtt/client-id.ts';
 import type { Common, Part, Prepared, Transition } from '../lifecycle.ts';
 import { type Edit, type EditedBlock, type Editor, withNamed } from '../manage/edits.ts';
 import { RetainedFetches } from './retained-fetches.ts';
@@ -93,7 +93,13 @@ export class RulesControl implements RuleControl, Part {
   async prepare({ before, next: { config }, effects }: Transition): Promise<Prepared> {
     const { rules, warnings } = await checkRules(config);
     effects.warnings.push(...warnings.map(formatProblem));
-    const engine = config.rules.length === 0 ? this.engine : await this.load();
+    // Rules that were removed while the gateway was stopped may have left something to send.
+    const unsent = [...this.parts.broker().tables.all].filter(
+      ([name, rows]) => name.startsWith(UNSENT_TABLE) && rows.size > 0,
+    );
+    const engine = config.rules.length === 0 && unsent.length === 0 ? this.engine : await this.load();
+    if (rules.some(({ windowMs }) => windowMs > 0) || unsent.some(([name]) => name.startsWith(WINDOW_TABLE)))
+      await engine?.loadWindows();
     // A rule that is only switched off keeps its topics, so that switching it on repeats no alarm.
     const watching = config.rules.filter(({ silentForMs }) => silentForMs > 0);
     return {
@@ -105,15 +111,26 @@ export class RulesControl implements RuleControl, Part {
         const heirs = passOnTopics(broker.tables, watching);
         engine?.apply(rules.map(optionsOf));
         engine?.inherit(heirs);
+        if (before !== null) engine?.resume();
         dropPages(broker.tables);
         broker.onNoRoom(watching.length === 0 ? null : (publication) => this.engine?.noRoomFor(publication));
       },
     };
   }
 
+  /** Call at a start, once the bridges take messages. */
+  resume(): void {
+    this.engine?.resume();
+  }
+
   /** Call when a stop begins: a topic is not silent just because the gateway no longer listens. */
-  suspendAlarms(): void {
-    this.engine?.suspendAlarms();
+  suspend(): void {
+    this.engine?.suspend();
+  }
+
+  /** As releaseThrottled(), for the last time. */
+  pause(): void {
+    this.engine?.pause();
   }
 
   /** Call before the bridges stop, so that they still forward these messages. */
@@ -174,14 +191,14 @@ export class RulesControl implements RuleControl, Part {
   async test({ rule, sample }: RuleSampleTrial): ReturnType<RuleControl['test']> {
     const read = this.readTrial(rule);
     if (!read.ok) return read;
-    const result = (await this.load()).test(read.options, sample);
+    const result = (await this.loadFor(read.options)).test(read.options, sample);
     return 'outcome' in result ? { ok: true, result } : wrong(result);
   }
 
   async watch(rule: string | JsonObject, ms: number, most: number): ReturnType<RuleControl['watch']> {
     const read = this.readTrial(rule);
     if (!read.ok) return read;
-    const engine = await this.load();
+    const engine = await this.loadFor(read.options);
     const problems = engine.check([read.options]);
     if (problems.length > 0) return wrong(problems);
     return { ok: true, results: await engine.watch(read.options, ms, most) };
@@ -199,6 +216,12 @@ export class RulesControl implements RuleControl, Part {
     return read.ok ? { ok: true, options: optionsOf(read.value) } : { ok: false, problems: [...read.problems] };
   }
 
+  private async loadFor({ windowMs }: RuleOptions): Promise<Rules> {
+    const engine = await this.load();
+    if (windowMs > 0) await engine.loadWindows();
+    return engine;
+  }
+
   private async load(): Promise<Rules> {
     if (this.engine !== null) return this.engine;
     const { Rules: RuleEngine } = await import('../../addons/rules/engine.ts');
@@ -211,10 +234,6 @@ export class RulesControl implements RuleControl, Part {
       barrier: (hold) => broker.journal.barrier(hold),
       tap: (name, taker) => taps.add(name, taker),
     };
-    const silence: SilenceParts = {
-      tables: broker.tables,
-      commit: (hold) => broker.journal.barrierAll(hold),
-    };
     this.engine ??= new RuleEngine({
       broker,
       clock,
@@ -224,7 +243,7 @@ export class RulesControl implements RuleControl, Part {
       ledger,
       targets,
       decoder,
-      silence,
+      store: broker,
       fetches: this.fetches,
       times: broker.times,
     });

@@ -14,6 +14,8 @@ import {
   QUEUED,
   RETAINED_DELETE,
   RETAINED_PUT,
+  ROW,
+  type RowChange,
   SESSION_DELETE,
   STATE,
   SUBSCRIPTION_DELETE,
@@ -37,6 +39,8 @@ function rowOf(event: Event): string {
       return `u ${slot} ${(event.body as StoredSubscription).topicFilter}`;
     case SUBSCRIPTION_DELETE:
       return `u ${slot} ${event.body as string}`;
+    case ROW:
+      return `u ${slot} ${(event.body as RowChange).key}`;
     case RETAINED_PUT:
       return `r ${(event.body as Message).topic}`;
     case RETAINED_DELETE:
@@ -62,6 +66,8 @@ export function isDeletion(event: Event): boolean {
     case INBOUND_DELETE:
     case RETAINED_DELETE:
       return true;
+    case ROW:
+      return (event.body as RowChange).row === null;
     default:
       return false;
   }
@@ -69,6 +75,7 @@ export function isDeletion(event: Event): boolean {
 
 /** Returns the remaining events: deletions first, otherwise in their original order. O(events). */
 export function compact(events: readonly Event[]): Event[] {
+  joinReplacedRows(events);
   const last = new Map<string, Event>();
   const ended = new Set<number>();
   const kept: Event[] = [];
@@ -113,6 +120,21 @@ export function compact(events: readonly Event[]): Event[] {
     (event.kind === DONE_RANGE || (event.group > 0 && !withCopies.has(event.group)));
   const others = open.filter((event) => !isDeletion(event) && !isLate(event));
   return [...joinRemovals(open.filter(isDeletion)), ...others, ...joinRemovals(open.filter(isLate))];
+}
+
+/**
+ * A joined row that a later value replaces is committed only with that value. So the events that depend on it, such as
+ * the packet id of a reading, must be in the same commit, and with them all events in between.
+ */
+function joinReplacedRows(events: readonly Event[]): void {
+  const isJoinedRow = ({ kind, joined, place }: Event): boolean => kind === ROW && joined && place === OPEN;
+  const lastAt = new Map<string, number>();
+  for (const [i, event] of events.entries()) if (isJoinedRow(event)) lastAt.set(rowOf(event), i);
+  let until = -1;
+  for (const [i, event] of events.entries()) {
+    if (isJoinedRow(event)) until = Math.max(until, lastAt.get(rowOf(event)) ?? i);
+    if (i <= until) event.joined = true;
+  }
 }
 
 function isRemoval({ kind }: Event): boolean {

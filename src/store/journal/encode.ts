@@ -3,7 +3,7 @@ import type { Message } from '../../mqtt/message.ts';
 import { writeEnvelope, writeMessage, writeOrigin } from '../format/block.ts';
 import type { FrameWriter } from '../format/frame.ts';
 import { SESSION, SUBSCRIPTION, WILL } from '../format/records.ts';
-import type { SparseSession, StoredMessage, StoredSubscription, StoredWill } from '../store.ts';
+import type { SparseSession, StateRow, StoredMessage, StoredSubscription, StoredWill } from '../store.ts';
 import * as kinds from './event.ts';
 
 /** The MESSAGE event that the following QUEUED events refer to. */
@@ -27,6 +27,45 @@ export function writeQueued(frame: FrameWriter, stored: StoredMessage, state: nu
   const start = frame.begin();
   writeEnvelope(frame, stored);
   frame.end(start);
+}
+
+const NO_OPTIONS = {
+  qos: 0,
+  noLocal: false,
+  retainAsPublished: false,
+  retainHandling: 0,
+  subscriptionIdentifier: 0,
+} as const;
+
+/** Collects the changes of tables for one frame, and writes only the last one of each row. */
+export class LastRows {
+  private readonly tables = new Map<kinds.Slot | null, Map<string, StateRow | null>>();
+
+  add({ slot, body }: kinds.Event): void {
+    const { key, row } = body as kinds.RowChange;
+    let rows = this.tables.get(slot);
+    if (rows === undefined) this.tables.set(slot, (rows = new Map()));
+    rows.set(key, row);
+  }
+
+  /** The slot has been deleted later in the frame. */
+  forget(slot: kinds.Slot | null): void {
+    this.tables.delete(slot);
+  }
+
+  write(frame: FrameWriter): void {
+    const record = { ...NO_OPTIONS, topicFilter: '', asked: '' };
+    for (const [slot, rows] of this.tables)
+      for (const [key, row] of rows) {
+        frame.event(row === null ? kinds.SUBSCRIPTION_DELETE : kinds.SUBSCRIPTION_PUT, slot?.id ?? 0);
+        if (row === null) frame.text(key);
+        else {
+          record.topicFilter = key;
+          record.asked = row.toString();
+          SUBSCRIPTION.write(frame, record);
+        }
+      }
+  }
 }
 
 /** See frame.ts for the layouts. */

@@ -1,7 +1,7 @@
 // Journal events waiting for their batch, and per-session bookkeeping (Slot). All kinds share one class, so the code
 // that handles them stays monomorphic.
 import type { Hold, Message } from '../../mqtt/message.ts';
-import type { SparseSession, StoredMessage, StoredSubscription, StoredWill } from '../store.ts';
+import type { SparseSession, StateRow, StoredMessage, StoredSubscription, StoredWill } from '../store.ts';
 
 export const SESSION_PUT = 1;
 export const SESSION_DELETE = 2;
@@ -21,6 +21,8 @@ export const WILL_DELETE = 14;
 export const DONE_RANGE = 17;
 /** The slot is a queue of this name from now on, and no session. */
 export const QUEUE_NAME = 18;
+/** Never in frames, where the row of a table is a subscription. */
+export const ROW = 19;
 
 /** QueuedState as a number. */
 export const WAITING = 0;
@@ -32,7 +34,14 @@ export const OPEN = 0;
 export const POSTED = 1;
 export const GONE = 2;
 
-export type Body = SparseSession | StoredSubscription | StoredMessage | Message | StoredWill | string | number | null;
+export interface RowChange {
+  readonly key: string;
+  /** null = it is deleted. */
+  readonly row: StateRow | null;
+}
+
+export type Body =
+  SparseSession | StoredSubscription | RowChange | StoredMessage | Message | StoredWill | string | number | null;
 
 export class Event {
   readonly kind: number;
@@ -52,6 +61,8 @@ export class Event {
   handsOver = false;
   /** Id of the group it must be committed with; 0 = none (log.ts). */
   group = 0;
+  /** It must be committed with the event before it. */
+  joined = false;
   /** Waits for this one message to be durable or done. */
   hold: Hold | null = null;
   /** No barrier waits for it: a removal, a new queue's name, a row of a table, or a retained value of QoS 0. */

@@ -9,7 +9,9 @@ import type {
   QueuedState,
   QueuePage,
   Restored,
+  RowCommit,
   SparseSession,
+  StateRow,
   StoreBackup,
   StoredMessage,
   StoredSubscription,
@@ -31,6 +33,7 @@ import {
   RECEIVED,
   RETAINED_DELETE,
   RETAINED_PUT,
+  ROW,
   release,
   SENT,
   SESSION_DELETE,
@@ -149,6 +152,14 @@ export class DurableJournal implements Journal {
 
   subscriptionDelete(clientId: string, topicFilter: string): void {
     this.addRow(SUBSCRIPTION_DELETE, clientId, topicFilter);
+  }
+
+  rowPut(clientId: string, key: string, row: StateRow | null, commit: RowCommit): void {
+    const event = new Event(ROW, this.slot(clientId), 0, { key, row });
+    event.unawaited = commit !== 'awaited';
+    event.joined = commit !== 'loose';
+    event.handsOver = event.joined && row === null;
+    this.committer.add(event);
   }
 
   messageQueued(key: string, entry: StoredMessage, online = entry.state !== 'queued'): void {
@@ -371,7 +382,7 @@ export class DurableJournal implements Journal {
     return event;
   }
 
-  /** The row of a table (broker/tables.ts) is no part of a message, which must not be refused for it. */
+  /** The session of a table (broker/tables.ts) is no part of a message, which must not be refused for it. */
   private addRow(kind: number, clientId: string, body: Body): void {
     const event = new Event(kind, this.slot(clientId), 0, body);
     event.unawaited = clientId.startsWith(TABLE_SESSION);
@@ -382,6 +393,7 @@ export class DurableJournal implements Journal {
     const event = new Event(kind, slot, sequence, null);
     event.unawaited = kind === DONE || slot.name.startsWith(TABLE_SESSION);
     event.handsOver = handsOver;
+    event.joined = handsOver && slot.name.startsWith(TABLE_SESSION);
     slot.removal = event;
     this.committer.add(event);
   }

@@ -9,7 +9,7 @@ import { Hold, type Message, type Origin } from '../../mqtt/message.ts';
 import type { FrameWriter } from '../format/frame.ts';
 import type { StoredMessage } from '../store.ts';
 import { isDeletion } from './compact.ts';
-import { writeEvent, writeMessageEvent } from './encode.ts';
+import { LastRows, writeEvent, writeMessageEvent } from './encode.ts';
 import {
   type Event,
   GONE,
@@ -20,7 +20,9 @@ import {
   QUEUED,
   QUICK_MS,
   RETAINED_PUT,
+  ROW,
   SENT,
+  SESSION_DELETE,
   STATE,
 } from './event.ts';
 
@@ -215,7 +217,7 @@ export class OpenLog {
         this.urgent ||= event.waitMs === 0;
       } else {
         other = true;
-        this.pinned ||= event.kind !== RETAINED_PUT;
+        this.pinned ||= event.kind !== RETAINED_PUT && event.kind !== ROW;
       }
     }
     this.stamped = Math.min(this.stamped, grouped);
@@ -319,6 +321,7 @@ export class OpenLog {
     this.mark(batch);
     const events = this.events;
     const rest: Event[] = [];
+    const rows = new LastRows();
     let grouped = 0;
     let changes = 0;
     let ended = false;
@@ -342,7 +345,9 @@ export class OpenLog {
           writeMessageEvent(frame, message);
         }
       }
-      writeEvent(frame, event);
+      if (event.kind === ROW) rows.add(event);
+      else writeEvent(frame, event);
+      if (event.kind === SESSION_DELETE) rows.forget(event.slot);
       event.place = POSTED;
       if (event.slot !== null) event.slot.written = true;
       batch.events.push(event);
@@ -350,6 +355,7 @@ export class OpenLog {
       if (i >= this.grouped) this.strayed = batch;
     }
     const cut = batch.events.length > 0 && (frame.at >= BATCH_BYTES || batch.events.length >= limit) && rest.length > 0;
+    rows.write(frame);
     this.events = rest;
     this.grouped = grouped;
     this.changes = changes;
@@ -444,7 +450,7 @@ export class OpenLog {
 function separable(before: Event | null, event: Event): boolean {
   // The next batch would write the payload again.
   if (event.repeats && before?.kind === QUEUED) return false;
-  if (before === null || event.group === 0 || before.group !== event.group) return true;
+  if (before === null || (!event.joined && (event.group === 0 || before.group !== event.group))) return true;
   return isDeletion(before) && !isDeletion(event);
 }
 

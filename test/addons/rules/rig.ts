@@ -23,8 +23,7 @@ export class RuleRig {
     ...memoryJournal(),
     sessionPut: () => {},
     sessionDelete: () => this.writes++,
-    subscriptionPut: () => this.writes++,
-    subscriptionDelete: () => this.writes++,
+    rowPut: () => this.writes++,
   });
   engine: Rules;
   private readonly turn = new Turn();
@@ -96,10 +95,10 @@ export class RuleRig {
 
   private newEngine(): Rules {
     const { broker, clock, turn, metrics, targets, tables } = this;
-    const silence = { tables, commit: () => {} };
+    const store = { tables, journal: memoryJournal() };
     const fetches = { of: ({ bridge }: Origin) => (bridge === null ? 0 : this.fetch), repeats: () => false };
     const times = { now: () => ({ boot: 'b', sinceMs: clock.mono() }) };
     const log = (_: unknown, id: string): void => void this.logged.push(id);
-    return new Rules({ broker, clock, turn, metrics, targets, silence, fetches, times, log });
+    return new Rules({ broker, clock, turn, metrics, targets, store, fetches, times, log });
   }
 }

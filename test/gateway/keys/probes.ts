@@ -416,6 +416,9 @@ const validation: Probe = {
   },
 };
 
+/** A window's result, without the time at which the run has begun. */
+const SUMMED = { 'rules.*.to': 'dd/out/1', 'rules.*.value': 'payload.n', 'rules.*.set': { sum: 'sum' } };
+
 const rules: Probe = {
   name: 'rules',
   base: {
@@ -444,10 +447,18 @@ const rules: Probe = {
     by: [0, 5],
     throttle: [0, '2s'],
     silent_for: [0, '2s'],
+    window: [0, '1s'],
+    value: ['payload.n', 'payload.n * 2'],
+    time: ['', '1600000000 + payload.n'],
+    wait: [0, '1h'],
   }),
   needs: {
     'rules.*.lenient': { 'rules.*.set': { m: 'payload.n' }, 'rules.*.to': 'dd/out/1' },
     'rules.*.silent_for': { 'rules.*.to': 'dd/out/1' },
+    'rules.*.window': { 'rules.*.to': 'dd/out/1' },
+    'rules.*.value': { 'rules.*.to': 'dd/out/1', 'rules.*.set': { sum: 'sum' }, 'rules.*.window': '1s' },
+    'rules.*.time': { ...SUMMED, 'rules.*.window': '1s' },
+    'rules.*.wait': { ...SUMMED, 'rules.*.window': '1s' },
     'rules.*.by': { 'rules.*.changed': 'payload.n' },
     'rules.*.to_webhook': { 'webhook.url': 'http://127.0.0.1:{web}/', 'webhook.pool_size': 1 },
   },

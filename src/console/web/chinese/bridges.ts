@@ -77,6 +77,16 @@ export const BRIDGE_WORDS: Readonly<Record<string, string>> = {
   'To: table': '目标：表',
   'Split into items (CEL)': '拆分为多项（CEL）',
   'A map or a list. The other expressions then have key and item.': '映射或列表。其他表达式随之可以使用 key 和 item。',
+  'Sum up in windows of': '汇总窗口的长度',
+  'The new object can use topic, key, start, count, sum, mean, min, max, last and increase.':
+    '新对象可以使用 topic、key、start、count、sum、mean、min、max、last 和 increase。',
+  'Value (CEL)': '数值（CEL）',
+  'Empty = the item, or the payload.': '留空 = 条目本身，或消息内容。',
+  'Time of a reading (CEL)': '读数的时间（CEL）',
+  'Empty = the time of arrival.': '留空 = 到达时间。',
+  'Wait for late readings': '等待迟到读数的时长',
+  'None: the result has time, count, mean, min, max and last.': '无：结果包含 time、count、mean、min、max 和 last。',
+  'None: the columns are topic, key, count, mean, min, max and last.': '无：列为 topic、key、count、mean、min、max 和 last。',
   'Alarm after silence of': '告警前的静默时长',
   'Nothing is forwarded. The new object can use topic, silent and last.':
     '不转发任何消息。新对象可以使用 topic、silent 和 last。',

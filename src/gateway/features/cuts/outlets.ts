@@ -100,8 +100,7 @@ export function addonOutlet(config: Config): ConfiguredReceiver {
     const wanted = targetsOf(rule).map(({ party }) => party);
     const own = `rule:${rule.name}`;
     const found = [own, ...wanted.filter((party) => parties.includes(party))];
-    // As in isSameKind().
-    const kind = rule.silentForMs > 0 ? ' alarms' : '';
+    const kind = kindOf(rule);
     return found.map((party) => ({ party, key: `${own} ${party}${party === own ? '' : kind}`, name: '' }));
   };
   return (message) => [
@@ -124,9 +123,13 @@ export function chainOf(party: string): string[] {
   return names.map((name) => name.replaceAll('%7E', '~').replaceAll('%25', '%'));
 }
 
-/** A rule that reports silences does not replace one that forwards messages, nor the other way round. */
+function kindOf({ silentForMs, windowMs }: RuleConfig): string {
+  return silentForMs > 0 ? ' alarms' : windowMs > 0 ? ' windows' : '';
+}
+
+/** A rule that reports silences or sums up windows does not replace one that forwards messages, nor the other way. */
 export function isSameKind(before: RuleConfig, after: RuleConfig): boolean {
-  return before.silentForMs > 0 === after.silentForMs > 0;
+  return kindOf(before) === kindOf(after);
 }
 
 /** Whether the payload has a part in the topic of the rule's results. */

@@ -242,8 +242,16 @@ export const BRIDGE_KEYS: Readonly<Record<string, string>> = {
   'Name of a sending NNG bridge. The result is sent there, in the frame format of its first rule, and not published.':
     '发送用 NNG 桥接的名称。结果按其第一条规则的帧格式发送到那里，不发布。',
   'Also send the result to the webhook, as on_message_publish.': '也将结果作为 on_message_publish 发送到 Webhook。',
-  'QoS of the result. Absent = that of the message, or 1 with silent_for.':
-    '结果的 QoS。未设置 = 与消息相同；使用 silent_for 时为 1。',
+  'Send one summary of each topic or item for every window of this length, and no single messages. It must divide a day. 1d is the local day. 0 = off.':
+    '每个此长度的窗口为每个主题或条目发送一条汇总，不再发送单条消息。长度必须能整除一天。1d 为本地日。0 = 关闭。',
+  'CEL expression for the number that a window sums up. Empty = the item, or the payload.':
+    '窗口所汇总数值的 CEL 表达式。留空 = 条目本身，或消息内容。',
+  'CEL expression for the time of a reading, which chooses its window. Empty = the time of arrival.':
+    '读数时间的 CEL 表达式，它决定读数所属的窗口。留空 = 到达时间。',
+  'How long a window stays open after its end, its last reading and the start of the gateway. Absent = one window with time, otherwise 0.':
+    '窗口在其结束、最后一个读数和网关启动之后继续保持打开的时长。未设置 = 使用 time 时为一个窗口，否则为 0。',
+  'QoS of the result. Absent = that of the message, or 1 with silent_for or window.':
+    '结果的 QoS。未设置 = 与消息相同；使用 silent_for 或 window 时为 1。',
   'CEL expression for a map or a list, whose items each give a result. Empty = off.':
     '给出映射或列表的 CEL 表达式，其中每一项产生一个结果。空 = 关闭。',
   'Forward nothing, but report each topic that has had no message for this time. 0 = off.':

@@ -29,10 +29,12 @@ const PLACEHOLDERS = {
   messages: '{1} {topic} {json:a.b}',
   items: '{1} {topic} {json:a.b} {key} {item:a.b}',
   alarms: '{1} {topic}',
+  windows: '{1} {topic} {key}',
 };
 
 function kindOf(rule: FormBlock): keyof typeof PLACEHOLDERS {
   if (Number.parseFloat(effective(rule, 'silent_for')) > 0) return 'alarms';
+  if (Number.parseFloat(effective(rule, 'window')) > 0) return 'windows';
   return effective(rule, 'each') === '' ? 'messages' : 'items';
 }
 
@@ -40,6 +42,10 @@ function kindOf(rule: FormBlock): keyof typeof PLACEHOLDERS {
 function plainResult(rule: FormBlock): string {
   const kind = kindOf(rule);
   if (kind === 'alarms') return t('None: the alarm has topic, silent and last.');
+  if (kind === 'windows')
+    return effective(rule, 'to_table') === ''
+      ? t('None: the result has time, count, mean, min, max and last.')
+      : t('None: the columns are topic, key, count, mean, min, max and last.');
   if (effective(rule, 'to_table') !== '')
     return kind === 'items'
       ? t('None: the columns are topic, key, payload and value.')
@@ -105,6 +111,26 @@ function tableField(rule: FormBlock, tables: readonly string[]): KeyField<'to_ta
   return { key: 'to_table', label: t('To: table'), words, hidden: names.length === 1 };
 }
 
+/** The keys that only a rule with a window has. One that is filled in stays visible, so that it can be cleared. */
+function windowFields(rule: FormBlock): KeyField<'value' | 'time' | 'wait'>[] {
+  const fields = [
+    {
+      key: 'value',
+      label: t('Value (CEL)'),
+      hint: t('Empty = the item, or the payload.'),
+      placeholder: 'payload.temp',
+    },
+    {
+      key: 'time',
+      label: t('Time of a reading (CEL)'),
+      hint: t('Empty = the time of arrival.'),
+      placeholder: 'payload.time',
+    },
+    { key: 'wait', label: t('Wait for late readings'), placeholder: t('default') },
+  ] as const;
+  return fields.map((field) => ({ ...field, hidden: kindOf(rule) !== 'windows' && !rule.values[field.key] }));
+}
+
 function fieldsOf(
   rule: FormBlock,
   tables: readonly string[],
@@ -131,6 +157,13 @@ function fieldsOf(
         placeholder: '10m',
       },
       {
+        key: 'window',
+        label: t('Sum up in windows of'),
+        hint: t('The new object can use topic, key, start, count, sum, mean, min, max, last and increase.'),
+        placeholder: '1m',
+      },
+      ...windowFields(rule),
+      {
         key: 'where',
         label: t('Where (CEL)'),
         hint: t('Empty = every message. topic, payload, qos, retain, clientId, username, properties, now'),
@@ -143,7 +176,12 @@ function fieldsOf(
       { ...fallbackField(rule, 'to'), ...(kind === 'items' && { hidden: false }) },
       { key: 'to_nng', label: t('To: NNG bridge'), placeholder: t('none') },
       tableField(rule, tables),
-      { key: 'qos', label: 'QoS', words: QOS_WORDS, unset: kind === 'alarms' ? t('default') : t('unchanged') },
+      {
+        key: 'qos',
+        label: 'QoS',
+        words: QOS_WORDS,
+        unset: kind === 'alarms' || kind === 'windows' ? t('default') : t('unchanged'),
+      },
       { key: 'retain', label: 'RETAIN' },
       { key: 'to_webhook', label: t('to the webhook') },
     ],

@@ -70,6 +70,7 @@ function Saying({ rule }: { readonly rule: RuleRow }) {
   const rows: (readonly [string, preact.ComponentChildren])[] = [
     [t('From'), code([rule.from ?? []].flat().join(', '))],
     ...(rule.each ? [[t('For each item of'), code(rule.each)] as const] : []),
+    ...(rule.series === undefined ? [] : [[t('Sum up in windows of'), code(fieldText(rule.window))] as const]),
     ...(rule.watched === undefined ? [] : [[t('Alarm after silence of'), code(fieldText(rule.silent_for))] as const]),
     ...(rule.where ? [[t('Where'), code(rule.where)] as const] : []),
     ...(set.length > 0

@@ -1,0 +1,93 @@
+// Finds the readings in a message: one number and its time, or with `each` one for every item. Changes no window.
+import type { CompiledRule } from '../compiler.ts';
+import { timestampOf } from '../expression.ts';
+import { type ItemCount, type Items, stateOf } from '../items.ts';
+import { numberIn } from '../pace.ts';
+import { type ItemFailure, mapItems, type SplitInput } from '../split.ts';
+import { Transform, type TransformOutcome } from '../transform.ts';
+
+/** An earlier time comes from a device whose clock is not set. */
+const EARLIEST_MS = Date.UTC(2020, 0, 1);
+/** How far the clock of a device may be ahead. */
+export const AHEAD_MS = 60_000;
+
+export interface SeriesReading {
+  readonly outcome: 'passed';
+  /** The name or index of its item; null without `each`. */
+  readonly key: string | null;
+  /** The name of its series: the topic, or with `each` the stateOf() the topic and the key. */
+  readonly series: string;
+  /** null if it is no number. */
+  readonly value: number | null;
+  /** null if it has no usable time of its own. */
+  readonly timeMs: number | null;
+}
+
+export class ReadingFinder {
+  private readonly rule: CompiledRule;
+  private readonly transform: Transform;
+  /** The items of a message usually share their time, which is slow to read. */
+  private lastTime: unknown = null;
+  private lastTimeMs = Number.NaN;
+
+  constructor(rule: CompiledRule, now: () => number) {
+    this.rule = rule;
+    this.transform = new Transform(rule, now);
+  }
+
+  /** Returns at least one outcome, and adds the items to `count`. */
+  find(message: SplitInput, nowMs: number, count: ItemCount): (SeriesReading | ItemFailure)[] {
+    const { transform } = this;
+    const { input, qos, origin } = message;
+    if (this.rule.each !== null)
+      return mapItems(transform, message, count, (items) => this.ofItems(input.topic, items, nowMs));
+    return [this.reading(transform.select(input, qos, origin.clientId, origin.username), input.topic, null, nowMs)];
+  }
+
+  private ofItems(topic: string, { keys, values }: Items, nowMs: number): (SeriesReading | ItemFailure)[] {
+    return values.map((item, i) => {
+      const key = keys === null ? BigInt(i) : keys[i];
+      return this.reading(this.transform.selectItem(key, item), topic, String(key), nowMs);
+    });
+  }
+
+  private reading(
+    selected: TransformOutcome,
+    topic: string,
+    key: string | null,
+    nowMs: number,
+  ): SeriesReading | ItemFailure {
+    const { transform } = this;
+    const given = selected === 'passed' ? transform.readingValue() : undefined;
+    if (given === undefined)
+      return { outcome: selected === 'passed' ? 'error' : selected, key, error: transform.error };
+    const value = numberOf(given);
+    const timeMs = value === null || this.rule.time === null ? null : this.timeMs(nowMs);
+    return { outcome: 'passed', key, series: key === null ? topic : stateOf(topic, key), value, timeMs };
+  }
+
+  private timeMs(nowMs: number): number | null {
+    const time = this.transform.readingTime();
+    if (time !== this.lastTime) {
+      this.lastTime = time;
+      this.lastTimeMs = millisecondsIn(time);
+    }
+    return this.lastTimeMs >= EARLIEST_MS && this.lastTimeMs <= nowMs + AHEAD_MS ? this.lastTimeMs : null;
+  }
+}
+
+function numberOf(value: unknown): number | null {
+  const given = typeof value === 'string' ? numberIn(value) : value;
+  const isNumeric = typeof given === 'number' || typeof given === 'bigint' || typeof given === 'boolean';
+  return isNumeric && Number.isFinite(Number(given)) ? Number(given) : null;
+}
+
+/** NaN if the value is no time. */
+function millisecondsIn(time: unknown): number {
+  try {
+    // A device's number counts as the same in any type: milliseconds since 1970 may come as an int too.
+    return timestampOf(typeof time === 'bigint' ? Number(time) : time).getTime();
+  } catch {
+    return Number.NaN;
+  }
+}

@@ -1,0 +1,253 @@
+// The series of one rule, in memory and in the store. Each has a number, under which its state lies in one array of
+// doubles: 100,000 objects that each reading replaces would take twice the memory, and keep the collector busy.
+//
+//   table  WINDOW_TABLE and the name of the rule
+//   key    the number of the series, or "rule" for the options under which the windows were collected
+//   value  a JSON list: the name of the series, the rules that its readings had passed, then the FIELDS of its state
+
+import { parseJson } from '../../../base/text/json.ts';
+import type { ClaimedTable, StateTables } from '../../../broker/broker.ts';
+import { WINDOW_TABLE } from '../../../mqtt/client-id.ts';
+import { MOST_BYTES, MOST_TOPICS } from '../pace.ts';
+import { NO_WINDOW, type WindowState } from './window.ts';
+
+const RULE_KEY = 'rule';
+/** The numbers of a WindowState. In memory, the time of the last arrival follows. */
+const FIELDS = 11;
+const STRIDE = FIELDS + 1;
+/** The memory of a series, without the characters of its name. */
+const SERIES_BYTES = 220;
+const FIRST_SERIES = 64;
+const DIRECT: readonly string[] = [];
+
+/** Holds a state that no longer changes, so that only the last one of a commit is turned into text. */
+class SeriesRow {
+  private readonly name: string;
+  private readonly passed: readonly string[];
+  private readonly state: WindowState;
+
+  constructor(name: string, passed: readonly string[], state: WindowState) {
+    this.name = name;
+    this.passed = passed;
+    this.state = state;
+  }
+
+  toString(): string {
+    const { startMs, endMs, count, sum, min, max, last, lastMs, increase, counter, isAcknowledged } = this.state;
+    // As differences, the later times are shorter.
+    const [lengthMs, afterMs] = [endMs - startMs, count === 0 ? 0 : lastMs - startMs];
+    const { name, passed } = this;
+    return JSON.stringify([
+      name,
+      passed,
+      startMs,
+      lengthMs,
+      count,
+      sum,
+      min,
+      max,
+      last,
+      afterMs,
+      increase,
+      counter,
+      +isAcknowledged,
+    ]);
+  }
+}
+
+export class SeriesTable {
+  bytes = 0;
+  /** Rows that could not be read. */
+  damaged = 0;
+  /** The options under which the windows were collected, as JSON. */
+  definition: string;
+  private readonly table: ClaimedTable;
+  private readonly ids = new Map<string, number>();
+  private readonly names: string[] = [];
+  private readonly passed: (readonly string[])[] = [];
+  private numbers = new Float64Array(FIRST_SERIES * STRIDE);
+  private readonly freeIds: number[] = [];
+  /** The series without an open window, the longest idle first. */
+  private readonly idle = new Set<number>();
+  /** By number: whether its row lacks some readings of QoS 0. */
+  private readonly unsaved: boolean[] = [];
+
+  constructor(tables: StateTables, rule: string) {
+    const rows = tables.all.get(WINDOW_TABLE + rule) ?? new Map<string, string>();
+    this.table = tables.claim(WINDOW_TABLE + rule);
+    this.definition = rows.get(RULE_KEY) ?? '';
+    for (const [key, text] of rows) if (key !== RULE_KEY) this.restore(key, parseJson(text, false));
+    for (let id = 0; id < this.names.length; id++) if (this.names[id] === '') this.freeIds.push(id);
+    const idle = [...this.ids.values()].filter((id) => !this.isOpen(id));
+    for (const id of idle.sort((a, b) => this.endMs(a) - this.endMs(b))) this.idle.add(id);
+  }
+
+  get size(): number {
+    return this.ids.size;
+  }
+
+  get hasOpen(): boolean {
+    return this.ids.size > this.idle.size;
+  }
+
+  all(): Iterable<number> {
+    return this.ids.values();
+  }
+
+  define(definition: string): void {
+    if (definition !== this.definition) this.table.put(RULE_KEY, definition);
+    this.definition = definition;
+  }
+
+  /** The number of a series, which is added if need be; null if there is no room, since all windows are open. */
+  find(name: string): number | null {
+    const known = this.ids.get(name);
+    if (known !== undefined) return known;
+    while (this.ids.size >= MOST_TOPICS || this.bytes + bytesOf(name) > MOST_BYTES) {
+      const [oldest] = this.idle;
+      if (oldest === undefined) return null;
+      this.forget(oldest);
+    }
+    const id = this.freeIds.pop() ?? this.names.length;
+    // Copy: the name may be a slice that keeps a whole payload alive.
+    this.add(id, JSON.parse(JSON.stringify(name)));
+    this.write(id, NO_WINDOW);
+    return id;
+  }
+
+  nameOf(id: number): string {
+    return this.names[id];
+  }
+
+  /** The rules that its last reading had passed before this one. */
+  passedBy(id: number): readonly string[] {
+    return this.passed[id];
+  }
+
+  isOpen(id: number): boolean {
+    return this.numbers[id * STRIDE + 2] > 0;
+  }
+
+  endMs(id: number): number {
+    return this.numbers[id * STRIDE + 1];
+  }
+
+  /** The monotonic time of its last reading; 0 if that came before the start. */
+  arrivedMs(id: number): number {
+    return this.numbers[id * STRIDE + FIELDS];
+  }
+
+  stateOf(id: number): WindowState {
+    const { numbers } = this;
+    const at = id * STRIDE;
+    return {
+      startMs: numbers[at],
+      endMs: numbers[at + 1],
+      count: numbers[at + 2],
+      sum: numbers[at + 3],
+      min: numbers[at + 4],
+      max: numbers[at + 5],
+      last: numbers[at + 6],
+      lastMs: numbers[at + 7],
+      increase: numbers[at + 8],
+      counter: numbers[at + 9],
+      isAcknowledged: numbers[at + 10] === 1,
+    };
+  }
+
+  /** Takes the state after a reading, in memory only. */
+  noteReading(id: number, state: WindowState, passed: readonly string[], monoMs: number): void {
+    if (state.count === 1) this.idle.delete(id);
+    this.write(id, state);
+    this.numbers[id * STRIDE + FIELDS] = monoMs;
+    this.passed[id] = passed;
+    this.unsaved[id] = true;
+  }
+
+  /** Takes and stores the state after a window has closed. */
+  noteClosed(id: number, state: WindowState): void {
+    this.idle.add(id);
+    this.write(id, state);
+    this.save(id, state, false);
+  }
+
+  /** @param isAwaited the next acknowledgement waits for it */
+  save(id: number, state: WindowState, isAwaited: boolean): void {
+    this.unsaved[id] = false;
+    this.table.put(String(id), new SeriesRow(this.names[id], this.passed[id], state), isAwaited);
+  }
+
+  saveAll(): void {
+    for (const id of this.ids.values()) if (this.unsaved[id]) this.save(id, this.stateOf(id), false);
+  }
+
+  forget(id: number): void {
+    const name = this.names[id];
+    this.ids.delete(name);
+    this.idle.delete(id);
+    this.names[id] = '';
+    this.numbers[id * STRIDE + 2] = 0;
+    this.freeIds.push(id);
+    this.bytes -= bytesOf(name);
+    this.table.delete(String(id));
+  }
+
+  /** Deletes the table from the store. It must not be used afterwards. */
+  drop(): void {
+    this.table.clear();
+  }
+
+  private add(id: number, name: string): void {
+    while (this.names.length <= id) {
+      this.names.push('');
+      this.passed.push(DIRECT);
+      this.unsaved.push(false);
+    }
+    if (this.numbers.length < (id + 1) * STRIDE) {
+      const grown = new Float64Array(Math.min(2 * id, MOST_TOPICS) * STRIDE);
+      grown.set(this.numbers);
+      this.numbers = grown;
+    }
+    this.names[id] = name;
+    this.ids.set(name, id);
+    this.bytes += bytesOf(name);
+  }
+
+  private write(id: number, state: WindowState): void {
+    const { numbers } = this;
+    const at = id * STRIDE;
+    numbers[at] = state.startMs;
+    numbers[at + 1] = state.endMs;
+    numbers[at + 2] = state.count;
+    numbers[at + 3] = state.sum;
+    numbers[at + 4] = state.min;
+    numbers[at + 5] = state.max;
+    numbers[at + 6] = state.last;
+    numbers[at + 7] = state.lastMs;
+    numbers[at + 8] = state.increase;
+    numbers[at + 9] = state.counter;
+    numbers[at + 10] = state.isAcknowledged ? 1 : 0;
+  }
+
+  private restore(key: string, row: unknown): void {
+    const id = /^\d+$/.test(key) ? Number(key) : MOST_TOPICS;
+    const [name, passed, ...fields] = Array.isArray(row) ? row : [];
+    const isNamed = typeof name === 'string' && name !== '' && !this.ids.has(name) && Array.isArray(passed);
+    if (id >= MOST_TOPICS || !isNamed || fields.length !== FIELDS || !fields.slice(0, 3).every(Number.isSafeInteger)) {
+      this.damaged++;
+      this.table.delete(key);
+      return;
+    }
+    this.add(id, name);
+    if (passed.length > 0) this.passed[id] = passed.map(String);
+    // A sum that has overflowed is null in JSON.
+    const numbers = fields.map((field) => (typeof field === 'number' ? field : Number.NaN));
+    numbers[1] += numbers[0];
+    numbers[7] += numbers[0];
+    this.numbers.set(numbers, id * STRIDE);
+  }
+}
+
+function bytesOf(name: string): number {
+  return SERIES_BYTES + name.length;
+}

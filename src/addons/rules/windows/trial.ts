@@ -1,0 +1,56 @@
+// Dry-runs a rule with `window` on a few samples: the windows that they give if no other reading comes.
+import type { Properties } from '../../../mqtt/property.ts';
+import { type CompiledRule, sourceFor } from '../compiler.ts';
+import { keyIn } from '../items.ts';
+import type { OneTrial, RuleSample, RuleTrial } from '../rules.ts';
+import { Transform } from '../transform.ts';
+import { failure, inputsOf, resultIn, UNMATCHED } from '../trial.ts';
+import { ReadingFinder } from './readings.ts';
+import { makeResult } from './runner.ts';
+import { arrivalMs, close, earliestMs, fold, isOver, NO_WINDOW, type WindowState } from './window.ts';
+
+const UNTIMED = 'time gives no usable time, so the time of arrival is used';
+
+export function tryWindows(
+  rule: CompiledRule,
+  sample: RuleSample,
+  properties: Properties | null,
+  nowMs: number,
+): RuleTrial {
+  const { topic, qos, clientId, username } = sample;
+  const source = sourceFor(rule, topic);
+  if (source === undefined) return UNMATCHED;
+  const origin = { kind: 'client', clientId, username, bridge: null } as const;
+  const finder = new ReadingFinder(rule, () => nowMs);
+  const transform = new Transform(rule, () => nowMs);
+  const states = new Map<string, WindowState>();
+  const untimed = new Set<string>();
+  const items: (OneTrial & { key: string })[] = [];
+  const send = (series: string, state: WindowState): void => {
+    const outcome = makeResult(rule, transform, series, state);
+    const trial = outcome === 'passed' ? resultIn(rule, transform, 1) : failure(outcome, transform.error);
+    items.push({ key: keyIn(series), ...(untimed.delete(series) && { reason: UNTIMED }), ...trial });
+  };
+  for (const input of inputsOf(rule, sample, properties))
+    for (const one of finder.find({ source, input, qos, origin }, nowMs, { items: 0, bytes: 0 })) {
+      const key = one.key ?? '';
+      if (one.outcome !== 'passed') {
+        items.push({ key, ...failure(one.outcome, one.error) });
+        continue;
+      }
+      const before = states.get(one.series) ?? NO_WINDOW;
+      const timeMs = one.timeMs ?? arrivalMs(before, nowMs);
+      if (one.value === null) items.push({ key, outcome: 'filtered', reason: 'the value is not a number' });
+      else if (timeMs < earliestMs(before))
+        items.push({ key, outcome: 'filtered', reason: 'late: its window has closed' });
+      else {
+        const closes = isOver(before, timeMs);
+        if (closes) send(one.series, before);
+        if (one.timeMs === null && rule.time !== null) untimed.add(one.series);
+        states.set(one.series, fold(closes ? close(before) : before, one.value, timeMs, rule.options.windowMs, false));
+      }
+    }
+  for (const [series, state] of states) send(series, state);
+  const { key: _, ...first } = items.find(({ outcome }) => outcome === 'passed') ?? items[0];
+  return items.length === 1 && rule.each === null ? first : { ...first, items };
+}

@@ -1,0 +1,105 @@
+// Rules with `window`. Loaded only for them. Begin with window.ts, which has the arithmetic, and then runner.ts.
+//
+// This file keeps the windows of a rule while the rule itself is replaced. They go on, unless the new rule counts
+// something else or no longer reads their topic. Then the old rule sends them as they are, and so does a rule that is
+// removed. The store has the options of the old rule, so the same happens if the file changed during a stop.
+
+import { isRecord, parseJson } from '../../../base/text/json.ts';
+import { WINDOW_TABLE } from '../../../mqtt/client-id.ts';
+import type { Properties } from '../../../mqtt/property.ts';
+import { type CompiledRule, type Compiler, sourceFor } from '../compiler.ts';
+import type { KindContext } from '../kind.ts';
+import { contextOf } from '../rule.ts';
+import type { RuleOptions, RuleSample, RuleTrial } from '../rules.ts';
+import { type WindowParts, WindowRunner } from './runner.ts';
+import { SeriesTable } from './series.ts';
+import { tryWindows } from './trial.ts';
+
+/** The keys that decide what a window contains. */
+const DEFINING = ['windowMs', 'value', 'each', 'time'] as const;
+
+export class RuleWindows {
+  private readonly parts: WindowParts;
+  private readonly compiler: Compiler;
+  /** By the name of the rule. Those of rules that are switched off stay, and do not run. */
+  private readonly runners = new Map<string, WindowRunner>();
+  private startedMs: number | null = null;
+
+  constructor(parts: WindowParts, compiler: Compiler) {
+    this.parts = parts;
+    this.compiler = compiler;
+  }
+
+  /** The runner of a rule that is about to start. Its predecessor must have stopped. */
+  runnerFor(context: KindContext): WindowRunner {
+    const { rule } = context;
+    const { options } = rule;
+    const earlier = this.find(options.name);
+    const isSame = DEFINING.every((key) => earlier?.options[key] === options[key]);
+    earlier?.retire((topic) => !isSame || sourceFor(rule, topic) === undefined);
+    const series = earlier?.series ?? new SeriesTable(this.parts.store.tables, options.name);
+    series.define(JSON.stringify(options));
+    const runner = new WindowRunner(context, this.parts, series);
+    runner.setStarted(this.startedMs);
+    this.runners.set(options.name, runner);
+    return runner;
+  }
+
+  /** Sends and forgets the windows of all other rules. */
+  keepOnly(rules: readonly RuleOptions[]): void {
+    const stored = [...this.parts.store.tables.all.keys()].filter((table) => table.startsWith(WINDOW_TABLE));
+    for (const name of [...this.runners.keys(), ...stored.map((table) => table.slice(WINDOW_TABLE.length))]) {
+      if (rules.some((rule) => rule.name === name && rule.windowMs > 0)) continue;
+      const runner = this.find(name);
+      runner?.retire(() => true);
+      runner?.series.drop();
+      this.runners.delete(name);
+    }
+  }
+
+  resume(): void {
+    if (this.startedMs === null) this.setStarted(this.parts.clock.mono());
+  }
+
+  suspend(): void {
+    this.setStarted(null);
+  }
+
+  /** Stores the readings of QoS 0, for an orderly stop. */
+  save(): void {
+    for (const { series } of this.runners.values()) series.saveAll();
+  }
+
+  trial(rule: CompiledRule, sample: RuleSample, properties: Properties | null): RuleTrial {
+    return tryWindows(rule, sample, properties, this.parts.clock.now());
+  }
+
+  private setStarted(startedMs: number | null): void {
+    this.startedMs = startedMs;
+    for (const runner of this.runners.values()) runner.setStarted(startedMs);
+  }
+
+  /** The last runner of a rule. After a start, it is made from the store. */
+  private find(name: string): WindowRunner | null {
+    const { store, warn } = this.parts;
+    if (!store.tables.all.has(WINDOW_TABLE + name)) return this.runners.get(name) ?? null;
+    const series = new SeriesTable(store.tables, name);
+    const rule = this.compiled(series.definition);
+    const lost = series.damaged + (rule === null ? series.size : 0);
+    if (lost > 0) warn('error', 'RULE-STATE', { rule: name, series: lost });
+    if (rule !== null) return new WindowRunner(contextOf(rule, this.parts), this.parts, series);
+    series.drop();
+    return null;
+  }
+
+  /** null if the stored options are damaged. */
+  private compiled(definition: string): CompiledRule | null {
+    const options = parseJson(definition);
+    try {
+      const rule = isRecord(options) ? this.compiler.compile(options as RuleOptions) : [];
+      return 'sources' in rule ? rule : null;
+    } catch {
+      return null;
+    }
+  }
+}

@@ -1,0 +1,97 @@
+// Judges the results of a story from the readings and their acknowledgements alone. The n-th reading of a meter has the
+// value BASE^n, so the digits of a sum say how often each reading is in it.
+import type { Copy, Outgoing } from '../model/flows/device.ts';
+
+export const BASE = 8;
+export const WINDOW_MS = 10_000;
+
+export interface SentReading {
+  readonly meter: number;
+  readonly number: number;
+  readonly timeMs: number;
+  /** The gateway's clock cannot have shown less when it arrived. */
+  sentMs: number;
+  readonly message: Outgoing;
+  /** How often its meter may have sent it. */
+  sends: number;
+}
+
+export interface Observed {
+  readonly readings: readonly SentReading[];
+  readonly results: readonly Copy[];
+  readonly resultQos: 1 | 2;
+  readonly mayRepeatStart: boolean;
+}
+
+type Result = Record<'start' | 'count' | 'sum' | 'min' | 'max' | 'last', number>;
+type Rule = 'timed' | 'arrival' | 'second';
+
+export function isAcknowledged({ message }: SentReading): boolean {
+  return message.qos > 0 && message.answer !== undefined && message.answer < 0x80;
+}
+
+function startOf({ timeMs }: SentReading): number {
+  return timeMs - (timeMs % WINDOW_MS);
+}
+
+function timesIn({ sum }: Result, { number }: SentReading): number {
+  return Math.floor(sum / BASE ** number) % BASE;
+}
+
+/** How often a reading may count, at least and at most. */
+function allowed(rule: Rule, reading: SentReading, earlier: readonly SentReading[], mayRepeatStart: boolean): number[] {
+  const most = reading.message.qos === 1 ? reading.sends : 1;
+  const closers = rule === 'timed' ? earlier.filter((one) => startOf(one) > startOf(reading)) : [];
+  if (closers.some(isAcknowledged) && !mayRepeatStart) return [0, 0];
+  return [isAcknowledged(reading) && closers.length === 0 ? 1 : 0, most];
+}
+
+function* judgeResult(rule: Rule, result: Result, readings: readonly SentReading[]): Iterable<string> {
+  const inside = readings.filter((reading) => timesIn(result, reading) > 0);
+  const values = inside.map(({ number }) => BASE ** number);
+  const count = inside.reduce((sum, reading) => sum + timesIn(result, reading), 0);
+  if (count !== result.count || result.min !== values[0] || result.max !== values.at(-1))
+    yield 'is not of its readings';
+  if (inside.some((one) => (rule === 'timed' ? startOf(one) !== result.start : one.sentMs >= result.start + WINDOW_MS)))
+    yield 'has a reading of another window';
+  const latest = rule === 'timed' ? inside.toSorted((a, b) => a.timeMs - b.timeMs).at(-1) : inside.at(-1);
+  const hasRepeats = inside.some(({ sends }) => sends > 1);
+  if (!hasRepeats && result.last !== BASE ** (latest?.number ?? 0)) yield 'has the wrong last value';
+}
+
+function* judgeSeries(rule: Rule, meter: number, observed: Observed): Iterable<string> {
+  const readings = observed.readings.filter((one) => one.meter === meter);
+  const payloads = observed.results
+    .filter(({ topic }) => topic === `out/${rule}/${meter}`)
+    .map(({ payload }) => payload);
+  // At QoS 1, a message may arrive again, unchanged.
+  const distinct = observed.resultQos === 1 && rule !== 'second' ? [...new Set(payloads)] : payloads;
+  const results: Result[] = distinct.map((payload) => JSON.parse(payload));
+  for (const [i, result] of results.entries()) {
+    const isOrderly = observed.mayRepeatStart || i === 0 || result.start > results[i - 1].start;
+    if (!isOrderly) yield `${distinct[i]} repeats a start, or is out of order`;
+    for (const fault of rule === 'second' ? [] : judgeResult(rule, result, readings)) yield `${distinct[i]} ${fault}`;
+  }
+  for (const reading of readings) {
+    const times = results.reduce((sum, result) => sum + timesIn(result, reading), 0);
+    const [least, most] = allowed(rule, reading, readings.slice(0, reading.number), observed.mayRepeatStart);
+    if (times < least || times > most) yield `${JSON.stringify(reading)} counts ${times} times`;
+  }
+}
+
+/** Behind a throttle, the last value must not be older than the last acknowledged one. */
+function* judgeThrottle(meter: number, { readings, results }: Observed): Iterable<string> {
+  const owed = readings.findLast((one) => one.meter === meter && isAcknowledged(one));
+  const last = results.findLast(({ topic }) => topic === `out/slow/${meter}`);
+  if (owed !== undefined && !(JSON.parse(last?.payload ?? '{}').v >= BASE ** owed.number))
+    yield `slow/${meter}: ends on ${last?.payload}, not on ${owed.message.payload}`;
+}
+
+export function judge(observed: Observed): string[] {
+  return [...new Set(observed.readings.map(({ meter }) => meter))].flatMap((meter) => [
+    ...(['timed', 'arrival', 'second'] as const).flatMap((rule) =>
+      [...judgeSeries(rule, meter, observed)].map((fault) => `${rule}/${meter}: ${fault}`),
+    ),
+    ...judgeThrottle(meter, observed),
+  ]);
+}

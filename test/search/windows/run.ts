@@ -1,0 +1,23 @@
+// `make search NAME=windows`: windows and throttles through kills, power cuts, reloads, clock steps and a failing disk.
+//   npx tsx test/search/windows/run.ts [--rounds N] [--seed N]
+import { parseArgs } from 'node:util';
+import { isAcknowledged, judge } from './judge.ts';
+import { play } from './play.ts';
+
+const { values } = parseArgs({
+  options: { rounds: { type: 'string', default: '1000' }, seed: { type: 'string', default: '1' } },
+});
+const totals = { stories: 0, failed: 0, faults: 0, acknowledged: 0, results: 0 };
+for (let seed = Number(values.seed); totals.stories < Number(values.rounds); seed++) {
+  const observed = await play(seed);
+  const complaints = judge(observed);
+  totals.stories++;
+  totals.faults += observed.steps.length;
+  totals.acknowledged += observed.readings.filter(isAcknowledged).length;
+  totals.results += observed.results.length;
+  if (complaints.length === 0) continue;
+  totals.failed++;
+  console.log([`seed ${seed}: ${observed.steps.join(', ')}`, ...complaints].join('\n  '));
+}
+console.log(JSON.stringify(totals));
+process.exitCode = totals.failed > 0 ? 1 : 0;
