@@ -1,4 +1,4 @@
-// What `check` says of the keys beside `each` and `silent_for`.
+// What `check` says of the keys beside `each`, `silent_for` and `window`.
 import { expect, test } from 'vitest';
 import { loadConfig } from '../../src/config/load.ts';
 import { checkRules } from '../../src/gateway/optional/rules.ts';
@@ -18,6 +18,18 @@ test.each([
   ['silent_for = 1m, set.t = "payload.t"', 'set has only topic, silent, last and now'],
   ['silent_for = 1m, where = silent', 'rules.r.where: Unknown variable: silent'],
   ['set.t = last', 'set has it in a rule with silent_for'],
+  ['window = 7m', 'rules.r.window: must be at least 1s and divide a day'],
+  ['window = 500ms', 'rules.r.window: must be at least 1s'],
+  ['window = 2d', 'rules.r.window: '],
+  ['window = 1m, silent_for = 1m', 'rules.r.silent_for: cannot be used with window'],
+  ['window = 1m, throttle = 1m', 'rules.r.throttle: cannot be used with window'],
+  ['window = 1m, changed = payload', 'rules.r.changed: cannot be used with window'],
+  ['window = 1m, to = "a/{json:id}"', 'a topic first, in a rule with to = "device/{json:id}"'],
+  ['window = 1m, each = payload, to = "a/{item:name}"', `each = "keyBy(..., 'name')"`],
+  ['window = 1m, set.t = "payload.t"', 'with window, set has only topic, key, start'],
+  ['window = 1m, where = "mean > 1"', 'set has it in a rule with window'],
+  ['window = 1m, value = "payload."', 'rules.r.value: '],
+  ['window = 1m, time = item', 'rules.r.time: Unknown variable: item'],
   ['each = "payload."', 'rules.r.each: '],
   ['each = payload, to = "b/{item}"', 'rules.r.to: {item} is not a placeholder'],
   ['each = payload, to = "b/{item.name}"', 'rules.r.to: {item.name} is not a placeholder'],
@@ -38,6 +50,8 @@ test.each([
   ['each = "{1: 2}"', []],
   [`each = "payload.split(',')", payload = text`, []],
   ['to = "a/{item}"', []],
+  ['value = payload', ['rules.r.value: has no effect without window']],
+  ['window = 1d, each = "flatten(payload)", value = item, time = "payload.t", wait = 0, to = "a/{key}"', []],
   ['silent_for = 1m, where = "payload.t > 0", changed = "payload.t", by = 1, retain = true', []],
 ])('%s gives the warnings %j', async (keys, warnings) => {
   expect(await warningsOf(keys)).toEqual(warnings);

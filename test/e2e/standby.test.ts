@@ -77,6 +77,35 @@ describe.skipIf(why !== null)(`a standby${why === null ? '' : ` (${why})`}`, { t
     await expect.poll(rows).toEqual(numbers);
   });
 
+  test('goes on in the window of a killed owner, and with the message that its throttle has held', async () => {
+    const conf = `rules.sum { from = t, window = 1h, value = "payload.n", time = "payload.t", wait = 1h, qos = 2
+        to = "out/sum", set = { start = "int(start)", count = count, sum = sum } }
+      rules.slow { from = door, throttle = 1h, to = "out/door" }`;
+    const [a, b] = await pair('windows', '8s', conf);
+    const desk = await connect(a, { ...KEEPS, clientId: 'desk' });
+    await desk.subscribeAsync('out/#', { qos: 2 });
+    await desk.endAsync();
+    const hour = 1_700_002_800;
+    const publish = async (node: TestNode, messages: [string, unknown][]): Promise<void> => {
+      const device = await connect(node);
+      for (const [topic, value] of messages) await device.publishAsync(topic, JSON.stringify(value), { qos: 1 });
+    };
+    const reading = (n: number, hours: number): [string, unknown] => ['t', { n, t: hour + hours * 3600 }];
+    await publish(a, [reading(1, 0), reading(2, 1), reading(4, 1), ['door', 1], ['door', 2]]);
+    await a.process.kill();
+    await b.becomes('owner');
+    await publish(b, [reading(8, 1), reading(16, 2)]);
+    const { got } = await connect(b, { ...KEEPS, clientId: 'desk' });
+    await expect
+      .poll(() => got.toSorted())
+      .toEqual([
+        'out/door 1',
+        'out/door 2',
+        `out/sum {"start":${hour},"count":1,"sum":1}`,
+        `out/sum {"start":${hour + 3600},"count":3,"sum":14}`,
+      ]);
+  });
+
   test('serves nothing, and after a kill has sessions, wills, accounts and kept changes', async () => {
     const [a, b] = await pair('moving', '8s', 'auth { allow_anonymous = true, dynamic_security { enable = true } }');
     const file = '/api/v4/mqtt/dynamic_security';

@@ -3,7 +3,9 @@ import { spawnSync } from 'node:child_process';
 import { appendFileSync, mkdirSync, rmSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
+import { JournalTables } from '../../src/broker/tables.ts';
 import { runCli } from '../../src/cli/cli.ts';
+import { WINDOW_TABLE } from '../../src/mqtt/client-id.ts';
 import type { JournalOptions } from '../../src/store/journal/options.ts';
 import type { Journal, StoreBackup } from '../../src/store/store.ts';
 import { fakeIo } from '../harness/io.ts';
@@ -136,4 +138,15 @@ test('the store is still locked against other processes after a backup', async (
   await restored(await begin());
   const script = `new (require('libsql'))(process.argv[1]).exec('SELECT 1 FROM format')`;
   expect(spawnSync(process.execPath, ['-e', script, path], { encoding: 'utf8' }).stderr).toContain('locked');
+});
+
+test('the copy forgets what rules had yet to send, while the store itself keeps it', async () => {
+  const { journal, path, begin } = await running(1);
+  const tables = new JournalTables(journal);
+  tables.put('other', 'key', 'kept');
+  tables.claim(`${WINDOW_TABLE}minute`).put('0', 'half a window');
+  const rowsIn = async (file: string): Promise<unknown[]> =>
+    (await journalAt(file).load()).sessions.flatMap(({ subscriptions }) => subscriptions.map(({ asked }) => asked));
+  expect(await rowsIn(await saved(await begin()))).toEqual(['kept']);
+  expect(await rowsIn(crashCopy(path))).toEqual(['kept', 'half a window']);
 });

@@ -13,6 +13,7 @@ import {
   QUEUED,
   RECEIVED,
   RETAINED_PUT,
+  ROW,
   SENT,
   SESSION_DELETE,
   SESSION_PUT,
@@ -377,4 +378,58 @@ test('a barrier without events of its own waits for those of the barrier before 
   log.barrier(first, 0, null);
   log.barrier(second, 0, null);
   expect([second.open, close(log).batch.holds]).toEqual([true, [second]]);
+});
+
+describe('the rows of a table', () => {
+  const table = new Slot(9, 'table', 0);
+
+  function row(log: OpenLog, key: string, value: object | string | null, isAwaited = false): Event {
+    const event = new Event(ROW, table, 0, { key, row: value });
+    event.unawaited = !isAwaited;
+    event.joined = true;
+    event.handsOver = value === null;
+    log.add(event);
+    return event;
+  }
+
+  function take(log: OpenLog, limit: number): Event[] {
+    const batch = new WriteBatch(++serial);
+    log.take(new FrameWriter(), batch, true, limit);
+    return batch.events;
+  }
+
+  test('only the last value of each is turned into text', () => {
+    const log = new OpenLog();
+    const written: string[] = [];
+    for (const text of ['a1', 'b1', 'a2']) row(log, text[0], { toString: () => String(written.push(text)) });
+    close(log);
+    expect(written).toEqual(['a2', 'b1']);
+  });
+
+  test('one that is awaited forces no message to the disk, but a deletion that hands over does', () => {
+    const log = new OpenLog();
+    sent(log, new Slot(1, 'c', 0), 1);
+    const hold = new Hold(250);
+    row(log, 'a', 'value', true);
+    log.barrier(hold, 250, null);
+    expect(close(log)).toMatchObject({ written: [0], batch: { holds: [hold] } });
+    row(log, 'a', null);
+    expect(close(log).written).toEqual([1, 0]);
+  });
+
+  test('after a failed write, a packet id is not committed before the row that has replaced its own', () => {
+    const log = new OpenLog();
+    const client = new Slot(1, 'c', 0);
+    const ids = [1, 2].map((packetId) => {
+      log.gather(true);
+      row(log, 'a', `after ${packetId}`, true);
+      const id = told(log, INBOUND_PUT, client, packetId);
+      waiting(log, client, packetId);
+      return id;
+    });
+    log.rearrange(compact);
+    const events = take(log, 1);
+    expect(events.filter(({ kind }) => kind === INBOUND_PUT)).toEqual(ids);
+    expect(events.filter(({ kind }) => kind === ROW)).toMatchObject([{ body: { row: 'after 2' } }]);
+  });
 });

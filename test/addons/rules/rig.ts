@@ -36,6 +36,15 @@ export class RuleRig {
     this.apply(rules);
   }
 
+  /** A rig whose rules may have windows. */
+  static async withWindows(rules: readonly Partial<RuleOptions>[], take?: RuleTarget['take']): Promise<RuleRig> {
+    const rig = new RuleRig([], take);
+    await rig.engine.loadWindows();
+    rig.engine.resume();
+    rig.apply(rules);
+    return rig;
+  }
+
   /** Throws if a rule is invalid. */
   apply(rules: readonly Partial<RuleOptions>[]): void {
     this.rules = rules.map((rule) => ({ ...RULE, ...rule }));
@@ -82,14 +91,18 @@ export class RuleRig {
     return this.engine.list().find((rule) => rule.name === name);
   }
 
-  /** Whether every rule's counters add up: matched + alarms = passed + held + dropped. */
+  /** Whether every rule's counters add up: matched + alarms + windows = readings + passed + held + dropped. */
   isBalanced(): boolean {
     return this.engine.list().every(({ name: rule, matched, passed }) => {
       const dropped = this.metrics.all().find(({ spec }) => spec.name === 'tidegate_rule_dropped_total');
       const own = [...(dropped?.series.values() ?? [])].filter(({ labels }) => labels.rule === rule);
-      const held = this.metrics.value('tidegate_rule_held_messages', { rule }) ?? 0;
-      const alarms = this.metrics.value('tidegate_rule_alarms_total', { rule }) ?? 0;
-      return matched + alarms === own.reduce((sum, one) => sum + one.read(), passed + held);
+      const [held, alarms, windows, readings] = [
+        'held_messages',
+        'alarms_total',
+        'windows_total',
+        'readings_total',
+      ].map((name) => this.metrics.value(`tidegate_rule_${name}`, { rule }) ?? 0);
+      return matched + alarms + windows === own.reduce((sum, one) => sum + one.read(), readings + passed + held);
     });
   }
 

@@ -81,9 +81,17 @@ function* judgeSeries(rule: Rule, meter: number, observed: Observed): Iterable<s
 
 /** Behind a throttle, the last value must not be older than the last acknowledged one. */
 function* judgeThrottle(meter: number, { readings, results }: Observed): Iterable<string> {
-  const owed = readings.findLast((one) => one.meter === meter && isAcknowledged(one));
-  const last = results.findLast(({ topic }) => topic === `out/slow/${meter}`);
-  if (owed !== undefined && !(JSON.parse(last?.payload ?? '{}').v >= BASE ** owed.number))
+  const own = readings.filter((one) => one.meter === meter);
+  const owed = own.findLast(isAcknowledged);
+  if (owed === undefined) return;
+  // The meter's own repeat at QoS 1 comes after a later reading of QoS 2, whose repeat the gateway recognizes.
+  const isRepeat = ({ message, sends }: SentReading): boolean => message.qos === 1 && sends > 1;
+  const repeats = owed.message.qos === 2 ? own.slice(0, owed.number).filter(isRepeat) : [];
+  const last = results.findLast(
+    ({ topic, payload }) =>
+      topic === `out/slow/${meter}` && repeats.every(({ message }) => message.payload !== payload),
+  );
+  if (!(JSON.parse(last?.payload ?? '{}').v >= BASE ** owed.number))
     yield `slow/${meter}: ends on ${last?.payload}, not on ${owed.message.payload}`;
 }
 

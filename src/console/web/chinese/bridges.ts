@@ -86,7 +86,8 @@ export const BRIDGE_WORDS: Readonly<Record<string, string>> = {
   'Empty = the time of arrival.': '留空 = 到达时间。',
   'Wait for late readings': '等待迟到读数的时长',
   'None: the result has time, count, mean, min, max and last.': '无：结果包含 time、count、mean、min、max 和 last。',
-  'None: the columns are topic, key, count, mean, min, max and last.': '无：列为 topic、key、count、mean、min、max 和 last。',
+  'None: the columns are topic, key, count, mean, min, max and last.':
+    '无：列为 topic、key、count、mean、min、max 和 last。',
   'Alarm after silence of': '告警前的静默时长',
   'Nothing is forwarded. The new object can use topic, silent and last.':
     '不转发任何消息。新对象可以使用 topic、silent 和 last。',

@@ -1,0 +1,262 @@
+// Windows and throttles in a whole gateway on the fake clock, with a disk that can fail and outlasts a crash.
+// test/search/windows draws many more such stories.
+import { describe, expect, test } from 'vitest';
+import { booksOf } from '../../src/admin/api/books.ts';
+import { QUOTA_EXCEEDED } from '../../src/mqtt/reason.ts';
+import { Plant, upTo } from '../harness/plant.ts';
+import { Device } from '../search/model/flows/device.ts';
+
+const MINUTE = 60_000;
+const SUM = 'rules.sum { from = "in/+", window = 1m, to = "out/{1}", set = { sum = sum } }';
+const SLOW = 'rules.slow { from = "in/+", throttle = 1m, to = "out/{1}" }';
+
+/** A gateway with these rules, and a stored session for their results that is away. */
+async function plantWith(rules: string): Promise<Plant> {
+  const plant = await Plant.with(rules);
+  await plant.leave(await plant.join('desk', 'out/#'));
+  return plant;
+}
+
+async function results(plant: Plant, afterMs = 0): Promise<string[]> {
+  await plant.run(afterMs);
+  await plant.run(1000);
+  const desk = await plant.join('desk', 'out/#');
+  await plant.leave(desk);
+  await plant.run(1000);
+  return desk.received.map(({ topic, payload }) => `${topic} ${payload}`);
+}
+
+async function send(plant: Plant, value: unknown, qos: 0 | 1 | 2 = 1, topic = 'in/a'): Promise<number | undefined> {
+  return plant.publish(await plant.join('meter'), topic, value, qos);
+}
+
+function countCommits(plant: Plant): () => number {
+  let commits = 0;
+  plant.disk.inTurn = (isCommit, step) => {
+    if (isCommit) commits++;
+    step();
+  };
+  return () => commits;
+}
+
+const CHANGES = {
+  reload: (plant: Plant): Promise<void> => plant.reload(),
+  stop: (plant: Plant): Promise<void> => plant.stop(1000).then(() => plant.start()),
+  crash: (plant: Plant): Promise<void> => plant.crash().then(() => plant.start()),
+};
+
+describe.each(Object.entries(CHANGES))('through a %s', (name, change) => {
+  test('nothing is sent early, and the window goes on, even with a new target', async () => {
+    const plant = await plantWith(SUM);
+    await send(plant, 1);
+    await send(plant, 2, 0);
+    plant.write(SUM.replace('out/', 'out/new/'));
+    await change(plant);
+    await send(plant, 4, 2);
+    expect(await results(plant)).toEqual([]);
+    // A crash may lose QoS 0.
+    expect(await results(plant, MINUTE)).toEqual([`out/new/a {"sum":${name === 'crash' ? 5 : 7}}`]);
+  });
+
+  test.each([
+    ['another window', SUM.replace('1m', '1h')],
+    ['a value', SUM.replace('window', 'value = "payload * 2", window')],
+    ['a time', SUM.replace('window', 'time = "payload", window')],
+    ['each', SUM.replace('window', 'each = "[payload]", window').replace('{1}', '{1}/{key}')],
+    ['another filter', SUM.replace('in/+', 'x/y/+')],
+    ['no window', 'rules.sum { from = "in/+", to = other }'],
+    ['no rule', ''],
+  ])('with %s, the old rule sends its open window once', async (_, rules) => {
+    const plant = await plantWith(SUM);
+    await send(plant, 1);
+    plant.write(rules);
+    await change(plant);
+    expect(await results(plant)).toEqual(['out/a {"sum":1}']);
+    await CHANGES.crash(plant);
+    expect(await results(plant, 2 * MINUTE)).toEqual([]);
+  });
+
+  test('a rule that is switched off keeps its window', async () => {
+    const plant = await plantWith(SUM);
+    await send(plant, 1);
+    plant.write(SUM.replace('window', 'enable = false, window'));
+    await change(plant);
+    expect(await results(plant, 2 * MINUTE)).toEqual([]);
+    plant.write(SUM);
+    await change(plant);
+    expect(await results(plant)).toEqual(['out/a {"sum":1}']);
+  });
+
+  test('increase counts on from the last reading', async () => {
+    const plant = await plantWith(SUM.replace('sum = sum', 'up = increase'));
+    await send(plant, 100, 0);
+    expect(await results(plant, MINUTE)).toEqual(['out/a {"up":0}']);
+    await change(plant);
+    await send(plant, 103, 0);
+    expect(await results(plant, MINUTE)).toEqual(['out/a {"up":3}']);
+  });
+
+  test('the last value behind a throttle is the last one that was acknowledged', async () => {
+    const plant = await plantWith(SLOW);
+    for (const door of ['open', 'ajar', 'closed']) expect(await send(plant, door)).toBe(0);
+    plant.write('');
+    await change(plant);
+    expect(await results(plant)).toEqual(['out/a "open"', 'out/a "closed"']);
+    await CHANGES.crash(plant);
+    expect(await results(plant, MINUTE)).toEqual([]);
+  });
+});
+
+test('after a long stop, a window waits for the rest of its readings from the start on', async () => {
+  const plant = await plantWith(SUM.replace('window', 'value = "payload.v", time = "payload.t", window'));
+  const t = plant.clock.now();
+  await send(plant, { v: 1, t });
+  await plant.crash();
+  plant.clock.advance(60 * MINUTE);
+  await plant.start();
+  expect(await results(plant, 50_000)).toEqual([]);
+  await send(plant, { v: 2, t });
+  expect(await results(plant, MINUTE)).toEqual(['out/a {"sum":3}']);
+});
+
+test('a clock that was set back during a stop closes the windows', async () => {
+  const plant = await plantWith(SUM);
+  await send(plant, 1);
+  await plant.crash();
+  plant.clock.setWall(plant.clock.now() - 60 * MINUTE);
+  await plant.start();
+  await send(plant, 2);
+  expect(await results(plant, MINUTE)).toEqual(['out/a {"sum":1}', 'out/a {"sum":2}']);
+  expect(plant.logged).toContain('RULE-CLOCK');
+});
+
+test('a crash between any two commits neither loses a window nor queues it twice', async () => {
+  for (const commits of upTo(7)) {
+    const plant = await plantWith(SUM);
+    (await plant.join('meter')).publish(
+      upTo(1200).map((n) => ({ topic: `in/${n}`, payload: '1', qos: 1, retain: false })),
+    );
+    await plant.run(59_000);
+    let left = commits;
+    plant.disk.inTurn = (isCommit, step) => (isCommit && left-- === 0 ? plant.disk.cut() : step());
+    for (const _ of upTo(3)) await plant.run(1000);
+    await plant.crash();
+    plant.disk.inTurn = (_, step) => step();
+    await plant.start();
+    expect((await results(plant, 1000)).sort()).toEqual(
+      upTo(1200)
+        .map((n) => `out/${n} {"sum":1}`)
+        .sort(),
+    );
+    await plant.crash();
+  }
+});
+
+test('a result leaves only when the closing of its window is stored', async () => {
+  const plant = await Plant.with(SUM);
+  const desk = await plant.join('desk', 'out/#');
+  await send(plant, 1);
+  const steps: (() => void)[] = [];
+  plant.disk.inTurn = (_, step) => steps.push(step);
+  await plant.run(2 * MINUTE);
+  expect(desk.received).toEqual([]);
+  plant.disk.inTurn = (_, step) => step();
+  for (const step of steps) step();
+  await plant.run(1000);
+  expect(desk.received).toHaveLength(1);
+});
+
+test.each([
+  [1, 2],
+  [2, 1],
+] as const)("a device's repeat at QoS %i counts %i times", async (qos, sum) => {
+  const plant = await plantWith(SUM);
+  const meter = new Device(5, 'server');
+  await plant.rejoin(meter, 'meter');
+  // The reading is stored, but its acknowledgement does not arrive.
+  meter.take = () => {};
+  await plant.publish(meter, 'in/a', 1, qos);
+  meter.take = Device.prototype.take;
+  await CHANGES.crash(plant);
+  await plant.rejoin(meter, 'meter');
+  expect(await results(plant, MINUTE)).toEqual([`out/a {"sum":${sum}}`]);
+});
+
+test('readings of QoS 0 cause no commit until their window closes, and none in a throttle', async () => {
+  const plant = await Plant.with(`${SUM}\n${SLOW}`);
+  const meter = await plant.join('meter');
+  await plant.run(1000);
+  const commits = countCommits(plant);
+  for (const n of upTo(100)) await plant.publish(meter, `in/${n % 10}`, n, 0);
+  expect(commits()).toBe(0);
+  await plant.run(MINUTE);
+  expect(commits()).toBe(2);
+});
+
+test('wills and the clearing of a retained value are no readings', async () => {
+  const plant = await plantWith(SUM.replace('window', 'value = "1", window'));
+  const will = {
+    topicName: 'in/a',
+    payload: Buffer.from('0'),
+    qos: 1,
+    retain: false,
+    properties: null,
+    delayInterval: 0,
+  } as const;
+  await plant.leave(await plant.join('dying', undefined, false, will));
+  (await plant.join('meter')).publish(['5', ''].map((payload) => ({ topic: 'in/a', payload, qos: 1, retain: true })));
+  expect(await results(plant, MINUTE)).toEqual(['out/a {"sum":1}']);
+  expect(plant.gateway.rules.list()).toMatchObject([{ dropped: { lifeless: 2 }, lastError: null }]);
+});
+
+test.each([
+  [SUM, ['out/a {"sum":3}']],
+  [SLOW, ['out/a 1', 'out/a 2']],
+])(
+  'while the disk fails, a reading is refused undelivered, and no acknowledged one is lost: %s',
+  async (rule, sent) => {
+    const plant = await plantWith(rule);
+    for (const value of [1, 2]) await send(plant, value);
+    plant.disk.set('failing');
+    await send(plant, 1, 1, 'in/other');
+    await plant.publish(await plant.join('other'), 'mark', 1, 1, true);
+    expect(await send(plant, 4)).toBe(QUOTA_EXCEEDED);
+    await plant.run(MINUTE);
+    plant.disk.set('ok');
+    await plant.run(10_000);
+    expect((await results(plant)).filter((line) => line.startsWith('out/a'))).toEqual(sent);
+  },
+);
+
+test('while a receiver has no room, readings are refused, and the window of earlier ones is kept', async () => {
+  const plant = await plantWith(SUM);
+  await send(plant, 1);
+  plant.disk.fillsDisk = false;
+  plant.disk.set('full');
+  await plant.run(100);
+  expect(await send(plant, 2)).toBe(QUOTA_EXCEEDED);
+  await plant.run(MINUTE);
+  plant.disk.set('ok');
+  expect(await results(plant)).toEqual(['out/a {"sum":1}']);
+});
+
+test('a full queue drops results by its overflow key, and the books add up', async () => {
+  const plant = await plantWith(`${SUM}\nmqtt { max_mqueue_len = 2, queue.overflow = drop_oldest }`);
+  for (const value of [1, 2, 3, 'x']) {
+    await send(plant, value);
+    await plant.run(MINUTE);
+  }
+  expect(await results(plant)).toEqual(['out/a {"sum":2}', 'out/a {"sum":3}']);
+  const book = booksOf(plant.gateway).receivers.find(({ receiver }) => receiver === 'rule:sum');
+  expect(book).toMatchObject({ offered: 4 + 3, delivered: 3 + 3, queued: 0, dropped: 1 });
+});
+
+test('damaged rows cost only themselves, and the log says so', async () => {
+  const plant = await plantWith(`${SUM}\n${SLOW.replace('out/', 'held/')}`);
+  for (const topic of ['in/a', 'in/b', 'in/b']) await send(plant, 1, 1, topic);
+  await plant.crash();
+  plant.disk.db.exec(`UPDATE subscription SET asked = '[7' WHERE asked LIKE '%in/b%' OR asked LIKE '%held/b%'`);
+  await plant.start();
+  expect(await results(plant, MINUTE)).toEqual(['out/a {"sum":1}']);
+  expect(plant.logged).toContain('RULE-STATE');
+});
