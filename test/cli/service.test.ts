@@ -111,7 +111,10 @@ describe("the unit's sandbox", () => {
 
   /** systemd-run makes these mounts, whatever it is told. `make tryboot` asks the real one. */
   function setSandbox(mounts: string, unit: Record<string, string> = { ProtectSystem: 'strict' }): void {
-    const script = `#!/bin/sh\necho "$@" >${top}/asked\nexec unshare --mount sh -ec '${mounts}; exec sh -s'\n`;
+    const script = `#!/bin/sh
+      echo "$@" >${top}/asked
+      for word; do case $word in *Input=file:*) exec <"\${word#*:}" ;; *Output=file:*) exec >"\${word#*:}" ;; esac; done
+      exec unshare --mount sh -ec '${mounts}; exec sh -s'\n`;
     writeFileSync(join(top, 'systemd-run'), script, { mode: 0o755 });
     setUnit(unit);
   }
@@ -139,7 +142,7 @@ describe("the unit's sandbox", () => {
     test("systemd gets the unit's keys, but for the folders that it would give away", async () => {
       setSandbox('true', { ProtectHome: 'tmpfs', PrivateTmp: 'no', BindReadOnlyPaths: '/a:/a', StateDirectory: 'x' });
       expect(await failures()).toEqual([]);
-      const asked = readFileSync(join(top, 'asked'), 'utf8').match(/(?<=--property=)\S+/g);
+      const asked = readFileSync(join(top, 'asked'), 'utf8').match(/(?<=--property=)(?!Type|Standard)\S+/g);
       expect(asked).toEqual(['ProtectHome=tmpfs', 'BindReadOnlyPaths=/a:/a']);
     });
 

@@ -1,7 +1,7 @@
 // What the service's unit lets it do with a path, whoever owns the file. systemd is asked to run a shell in the same
 // sandbox, and that shell looks. Sources: systemd-run(1); systemd.exec(5), "Sandboxing".
 import { execFile } from 'node:child_process';
-import { existsSync, realpathSync, statSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, realpathSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { promisify } from 'node:util';
 import { shellWord } from '../../base/text/shell.ts';
@@ -56,13 +56,25 @@ function boundFolders(unit: ServiceUnit): string[] {
   return entries.flatMap((entry) => entry.split(':')[1] ?? []);
 }
 
-/** The script goes through standard input, since systemd expands `$` in arguments. */
+/**
+ * The script and its output go through files: systemd expands `$` in arguments, and `--pipe` needs D-Bus, which a
+ * minimal system lacks. No lines if it fails.
+ */
 async function runInSandbox(properties: readonly string[], script: string): Promise<string[]> {
-  const options = ['--quiet', '--pipe', '--wait', '--collect', '--no-ask-password'];
-  const words = [...options, ...properties.map((property) => `--property=${property}`), '/bin/sh', '-s'];
-  const running = promisify(execFile)('systemd-run', words, { timeout: RUN_MS });
-  running.child.stdin?.on('error', () => {}).end(`${script}\n`);
-  return running.then(({ stdout }) => stdout.trimEnd().split('\n').filter(Boolean)).catch(() => []);
+  if (process.getuid?.() !== 0) return [];
+  const folder = mkdtempSync('/run/tidegate-doctor-');
+  const [input, output] = [join(folder, 'script'), join(folder, 'said')];
+  const all = [...properties, 'Type=oneshot', `StandardInput=file:${input}`, `StandardOutput=file:${output}`];
+  try {
+    writeFileSync(input, `${script}\n`);
+    const words = ['--quiet', '--collect', ...all.map((property) => `--property=${property}`), '/bin/sh', '-s'];
+    await promisify(execFile)('systemd-run', words, { timeout: RUN_MS });
+    return readFileSync(output, 'utf8').split('\n').filter(Boolean);
+  } catch {
+    return [];
+  } finally {
+    rmSync(folder, { recursive: true });
+  }
 }
 
 /** The nearest folder that exists. */

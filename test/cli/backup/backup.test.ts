@@ -202,6 +202,8 @@ test('history that waits and the folder of a socket are saved; unkept changes an
   mkdirSync(plant.at('sockets'));
   chmodSync(plant.at('sockets'), 0o2770);
   await plant.start();
+  // The recording's thread takes such a file over before it answers.
+  await plant.run(['ctl', 'recording', 'topics']);
   plant.write('data/t-archive.db-pending', 'rows');
   await plant.run(['ctl', 'set', 'mqtt.max_qos=1']);
   // Not every file system has access control lists, so `ls` only claims one.
