@@ -25,6 +25,7 @@ import { SITE_MINUTES, siteLines } from './site.ts';
 import { standbyLines } from './standby.ts';
 import { startVariant, type Variant, type VariantName } from './variants.ts';
 import { wearLines } from './wear.ts';
+import { windowLines } from './windows.ts';
 import { workLines } from './work.ts';
 
 const root = path.dirname(path.dirname(path.dirname(fileURLToPath(import.meta.url))));
@@ -138,6 +139,7 @@ const METERED = 'metered';
 const SITE = 'site';
 const CAMERA = 'camera';
 const INFLUX = 'influx';
+const WINDOWS = 'windows';
 /** The --only names of all fleet loads, and of everything but them. */
 const FLEET = 'fleet';
 const OTHERS = 'others';
@@ -156,7 +158,7 @@ async function main(): Promise<void> {
     },
   });
   const asked = values.only?.split(',') ?? [FLEET, OTHERS];
-  const tables = [REST, CROWDS, WORK, LOOP, JOBS, KILLS, STANDBY, WEAR, METERED, SITE, CAMERA, INFLUX];
+  const tables = [REST, CROWDS, WORK, LOOP, JOBS, KILLS, STANDBY, WEAR, METERED, SITE, CAMERA, INFLUX, WINDOWS];
   const others = [...SCENARIOS.map((s) => s.name), ...tables];
   const names = [FLEET, ...FLEET_LOADS.map(({ name }) => name), OTHERS, ...others];
   const unknown = asked.filter((name) => !names.includes(name));
@@ -248,6 +250,8 @@ async function main(): Promise<void> {
     if (wanted.includes(SITE)) lines.push('', ...(await siteLines({ build: root, minutes: SITE_MINUTES })));
     if (wanted.includes(CAMERA)) lines.push('', ...(await cameraLines([root])));
     if (wanted.includes(INFLUX)) lines.push('', ...(await influxLines(root, nodeArgs, program, Number(values.rounds))));
+    if (wanted.includes(WINDOWS))
+      lines.push('', ...(await windowLines(root, nodeArgs, program, Number(values.rounds))));
     if (wanted.includes(CROWDS)) lines.push('', ...(await crowdLines(root, program)));
     if (wanted.includes(REST)) lines.push('', ...(await restLines(process.execPath, Number(values.rounds))));
     console.log(lines.join('\n'));

@@ -1,5 +1,5 @@
-// In a real browser: rules with `each`, `to_table` and `silent_for` are written and tested, and a silent topic is
-// forgotten.
+// In a real browser: rules with `each`, `to_table`, `window` and `silent_for` are written and tested, and a silent
+// topic is forgotten.
 import { join } from 'node:path';
 import mqtt from 'mqtt';
 import { expect, onTestFinished, test } from 'vitest';
@@ -39,6 +39,16 @@ test.skipIf(missing !== null)(`a rule splits, and one watches${missing === null 
   await form.getByRole('button', { name: 'Test this rule' }).click();
   await form.getByRole('row', { name: /temp table:readings .*"value":21.5/ }).waitFor();
   await save('split');
+
+  await begin('minute');
+  await form.getByLabel('Sum up in windows of').fill('1m');
+  await form.getByLabel('Value (CEL)').fill('payload.temp');
+  await form.getByLabel('Time of a reading').fill('now');
+  await form.getByLabel('Wait for late readings').fill('5m');
+  await form.getByLabel('To: topic', { exact: true }).fill('minute/{1}');
+  await form.getByRole('button', { name: 'Test this rule' }).click();
+  await form.getByText(/"count": ?1/).waitFor();
+  await save('minute');
 
   await begin('quiet');
   await form.getByLabel('Alarm after silence of').fill('100ms');

@@ -87,9 +87,10 @@ it('the code that every start needs is in few files', () => {
   expect(files.size).toBeLessThan(16);
 });
 
-it('every start needs no importer, and nothing of accounts, tokens or SCRAM', async () => {
+/** The source files that are loaded with this one. */
+async function staticImportsOf(entry: string): Promise<string[]> {
   const { metafile } = await build({
-    entryPoints: ['src/cli/run.ts'],
+    entryPoints: [entry],
     absWorkingDir: path.join(import.meta.dirname, '../..'),
     bundle: true,
     write: false,
@@ -105,12 +106,20 @@ it('every start needs no importer, and nothing of accounts, tokens or SCRAM', as
       },
     ],
   });
+  return Object.keys(metafile.inputs);
+}
+
+it.each(['src/cli/run.ts', 'src/addons/rules/engine.ts'])('%s loads nothing of windows', async (entry) => {
+  expect((await staticImportsOf(entry)).filter((file) => file.includes('rules/windows/'))).toEqual([]);
+});
+
+it('every start needs no importer, and nothing of accounts, tokens or SCRAM', async () => {
+  const files = await staticImportsOf('src/cli/run.ts');
   const optional = /mosquitto\/|keyvalue|auth\/(accounts|jwt|scram)\/|formats\/accounts|account-commands/;
   // What recognises a mosquitto.conf, and the secret that the chain owns.
   const detection = ['bridge', 'detect', 'general', 'lines', 'listener', 'option', 'options'];
-  expect(
-    Object.keys(metafile.inputs)
-      .filter((file) => optional.test(file))
-      .sort(),
-  ).toEqual(['src/auth/scram/secret.ts', ...detection.map((name) => `src/config/mosquitto/${name}.ts`)]);
+  expect(files.filter((file) => optional.test(file)).sort()).toEqual([
+    'src/auth/scram/secret.ts',
+    ...detection.map((name) => `src/config/mosquitto/${name}.ts`),
+  ]);
 });

@@ -442,6 +442,16 @@ describe('rules by REST and ctl', () => {
     expect(await tried('quiet', '')).toMatch(/alarm\/k[\s\S]*"silent":true[\s\S]*after 10m of silence/);
     expect(status('quiet')).toMatchObject({ watched: 0 });
   });
+  test('ctl shows the window of a few samples, and lists series and late readings', async () => {
+    await begin('rules.m { from = "s/+", window = 1h, value = "payload[0]", time = "payload[1]", to = "out/{1}" }');
+    const payloads = ['[1,1700002800]', '[3,1700002900]', '[5,1600000000]'];
+    expect(await ctl('rule', 'test', 'm', '--topic', 's/k', ...payloads.flatMap((one) => ['--payload', one]))).toMatch(
+      /late: its window has closed\n.*out\/k +\{"time":"2023-11-14T23:00:00.000Z","count":2,"mean":2,/,
+    );
+    const { client } = await listener('out/#');
+    for (const payload of [...payloads, '[7]']) await client.publishAsync('s/k', payload, { qos: 1 });
+    expect(await ctl('rule', 'list')).toMatch(/SERIES +LATE +NO TIME.*\nm .* late 1 +1 +1 +1 /);
+  });
   test('ctl lists the silent topics and forgets one, and the rule can be sent back as it was read', async () => {
     await begin('rules.quiet { from = ["a/b c/%", "d"], silent_for = 1ms, to = alarm }');
     await expect.poll(() => ctl('rule', 'list')).toMatch(/SILENT[\s\S]* 2 of 2/);

@@ -107,7 +107,6 @@ describe.skipIf(LANGUAGES[0].missing)(`analytics in Python (${LANGUAGES[0].needs
   test.for([
     ['vibration/monitor', 'vibration/a', Buffer.alloc(64), 'health/a', '"rms": 0.0,'],
     ['camera/detector', 'alarm/a', 'open', 'handled/a', '"alarm": "open"'],
-    ['average/average', 'machine/a/load', '7\0', 'average/a', '7.00'],
   ] as const)('%s.py answers each of many equal values behind bad payloads', async ([name, topic, value, to, sign]) => {
     const site = await siteOf(name.split('/')[0]);
     const results = await site.watch(to);
@@ -171,11 +170,29 @@ describe.skipIf(LANGUAGES[0].missing)(`analytics in Python (${LANGUAGES[0].needs
     benchLimit(Math.max(...starts.map(([tookMs]) => tookMs)), PROBATION_MS);
   });
 
+  test('average counts every reading once, and skips bad payloads', async () => {
+    const site = await SampleSite.start(sampleText('average/tidegate.conf').replace('10s', '1s'));
+    const results = await site.watch('average/a');
+    await site.burst('machine/a/load', [...BAD_PAYLOADS, ...burstOf('7\0')]);
+    const sevens = () =>
+      results.map(({ text }) => JSON.parse(text)).reduce((sum, one) => sum + one.count * one.mean, 0);
+    await expect.poll(sevens, SOON).toBe(7 * burstOf('7').length);
+  });
+
   test('three workers with affinity give the moving averages of one, and share the time of a slow model', async () => {
     const sleep = process.env.BENCH_TIMES === undefined ? 0 : 0.02;
-    const model = sampleText('average/average.py').replace('try:', `import time; time.sleep(${sleep})\n        try:`);
+    const bridge = `bridges.nng.req.average { enable = true, req_url = "ipc:///tmp/tidegate-average.ipc", affinity = topic
+      work = [{ local_topic = "machine/+/load", frame = topic, nng_delimiter = "#", result_topic = "average/{1}" }] }`;
+    const model = `import collections, statistics, time, pynng
+readings = collections.defaultdict(lambda: collections.deque(maxlen=10))
+with pynng.Rep0(dial="ipc:///tmp/tidegate-average.ipc", block_on_dial=False) as socket:
+    while True:
+        topic, _, payload = socket.recv().partition(b"#")
+        time.sleep(${sleep})
+        readings[topic].append(float(payload))
+        socket.send(b"%.2f" % statistics.fmean(readings[topic]))`;
     const run = async (workers: number) => {
-      const site = await siteOf('average');
+      const site = await SampleSite.start(sampleText('average/tidegate.conf').replace(/^rules.*/ms, bridge));
       const results = await site.watch('average/+');
       for (let i = 0; i < workers; i++) site.runText('.py', model);
       await expect.poll(() => site.gateway.gateway.bridges.get('req', 'average')?.peers.length, SOON).toBe(workers);

@@ -3,6 +3,7 @@
 
 import { targetsOf } from '../../base/receivers.ts';
 import { PHRASES } from '../../base/text/phrases.ts';
+import { TIME } from '../../formats/row.ts';
 import { parseTemplate, type Template, wildcardCount } from '../../mqtt/template.ts';
 import { isShared, isTopicFilter, isTopicName, matches } from '../../mqtt/topic.ts';
 import { type Expression, Expressions, type ScopeKind } from './expression.ts';
@@ -112,11 +113,12 @@ export function sourceFor({ sources }: CompiledRule, topic: string): RuleSource 
 
 /** `set`, or what stands for it: the fields of an alarm or a window, or the columns of a row. */
 export function keysOf({ set, toTable, payload, each, silentForMs, windowMs }: RuleOptions): RuleOptions['set'] {
-  if (set.length > 0) return set;
+  const lacksTime = windowMs > 0 && toTable !== '' && set.every(([name]) => name.toLowerCase() !== TIME);
+  if (set.length > 0) return lacksTime ? [[TIME, 'start'], ...set] : set;
   if (silentForMs > 0) return ['topic', 'silent', 'last'].map((name) => [name, name]);
   if (windowMs > 0) {
-    const names = [...(toTable === '' ? ['time'] : ['topic', 'key']), 'count', 'mean', 'min', 'max', 'last'];
-    return names.map((name) => [name, name === 'time' ? 'start' : name]);
+    const names = [TIME, ...(toTable === '' ? [] : ['topic', 'key']), 'count', 'mean', 'min', 'max', 'last'];
+    return names.map((name) => [name, name === TIME ? 'start' : name]);
   }
   if (toTable === '') return set;
   // A column has one type, whichever item comes first. So all are kept as text, and numbers also as numbers.

@@ -260,7 +260,7 @@ export class RuleForwarder implements RuleKind {
     const { turn, chains, outbox } = this.parts;
     this.counts.held.value--;
     turn.enter();
-    chains.within(kept.tally, () => this.output.sendLater(kept, kept.source, kept.row !== null, null));
+    chains.within(kept.tally, () => this.output.sendLater(kept, kept.source, kept.row !== null));
     if (kept.row !== null) outbox.release(kept.row, this.output);
     turn.leave();
   }

@@ -13,7 +13,6 @@
 import type { Timer } from '../../base/clock.ts';
 import type { Flushable } from '../../base/flow/turn.ts';
 import type { ClaimedTable } from '../../broker/broker.ts';
-import { givenTime } from '../../mqtt/arrival-time.ts';
 import { UNSENT_TABLE } from '../../mqtt/client-id.ts';
 import { packProperties, unpackProperties } from '../../mqtt/codec/property.ts';
 import { Hold, type Publication } from '../../mqtt/message.ts';
@@ -39,13 +38,11 @@ export interface UnsentResult {
   /** The rules that have made it. */
   readonly passed: readonly string[];
   readonly qos: Qos;
-  /** The time of its row in a table; null = when it leaves. */
-  readonly timeMs: number | null;
   /** As in RuleOutput.sendLater(). */
   readonly isOwed: boolean;
 }
 
-interface Row extends RuleOutlet, Pick<UnsentResult, 'passed' | 'qos' | 'timeMs' | 'isOwed'> {
+interface Row extends RuleOutlet, Pick<UnsentResult, 'passed' | 'qos' | 'isOwed'> {
   readonly topic: string;
   /** Both in Base64. */
   readonly payload: string;
@@ -62,7 +59,7 @@ class ResultRow {
   }
 
   toString(): string {
-    const { output, content, passed, qos, timeMs, isOwed } = this.result;
+    const { output, content, passed, qos, isOwed } = this.result;
     const { name, to, toNng, toWebhook, toTable, retain } = output.options;
     const { topic } = content;
     const payload = Buffer.from(content.payload).toString('base64');
@@ -76,7 +73,6 @@ class ResultRow {
       retain,
       passed,
       qos,
-      timeMs,
       isOwed,
       topic,
       payload,
@@ -149,7 +145,7 @@ export class ResultOutbox implements Flushable {
 
   /** Stores a message that its rule will send itself. The acknowledgement of `input` waits for that. */
   keep(key: number, output: RuleOutput, content: ResultContent, source: ResultSource, input: Publication | null): void {
-    const result = { output, content, passed: source.chain.names, qos: source.qos, timeMs: null, isOwed: true };
+    const result = { output, content, passed: source.chain.names, qos: source.qos, isOwed: true };
     this.table.put(String(key), new ResultRow(key, result), input !== null);
     if (input !== null) input.stored = true;
   }
@@ -206,14 +202,14 @@ export class ResultOutbox implements Flushable {
     turn.leave();
   }
 
-  private publish({ output, content, passed, qos, timeMs, isOwed }: UnsentResult): void {
+  private publish({ output, content, passed, qos, isOwed }: UnsentResult): void {
     const chain = this.parts.chains.extend(passed.slice(0, -1), output.options.name);
     output.counts.held.value--;
     if (chain === null) {
       output.counts.drop('loop', content.topic, NOBODY);
       return;
     }
-    output.sendLater(content, { chain, qos, provenance: null }, isOwed, timeMs === null ? null : givenTime(timeMs));
+    output.sendLater(content, { chain, qos, provenance: null }, isOwed);
     output.flush();
   }
 
@@ -239,7 +235,7 @@ export class ResultOutbox implements Flushable {
 
   /** Throws if the row is damaged. */
   private resultOf(row: Row, outputs: Map<string, RuleOutput>): UnsentResult {
-    const { passed, qos, timeMs, isOwed, topic, payload, properties: packed, ...outlet } = row;
+    const { passed, qos, isOwed, topic, payload, properties: packed, ...outlet } = row;
     if (!isTopicName(topic) || ![0, 1, 2].includes(qos) || !passed.includes(outlet.name)) throw new RangeError('row');
     const properties = packed === undefined ? null : unpackProperties(Buffer.from(packed, 'base64'));
     const content = { state: topic, topic, payload: Buffer.from(payload, 'base64'), properties };
@@ -248,6 +244,6 @@ export class ResultOutbox implements Flushable {
     outputs.set(id, output);
     output.counts.matched.value++;
     output.counts.held.value++;
-    return { output, content, passed, qos, timeMs, isOwed };
+    return { output, content, passed, qos, isOwed };
   }
 }

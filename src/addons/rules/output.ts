@@ -121,14 +121,12 @@ export class RuleOutput implements Flushable {
   /**
    * Sends a result whose messages were answered earlier.
    * @param isOwed they were acknowledged, so a receiver that would refuse the result must take it all the same
-   * @param arrived the time of its row in a table; null = now
    */
-  sendLater(result: ResultContent, source: ResultSource, isOwed: boolean, arrived: ArrivalTime | null): void {
+  sendLater(result: ResultContent, source: ResultSource, isOwed: boolean): void {
     const cause = new Publication(NOBODY);
     cause.qos = isOwed ? 1 : 0;
     cause.unrepeatable = !isOwed;
     cause.delayMs = UNHURRIED;
-    cause.arrived = arrived;
     this.send(result, source, cause);
   }
 

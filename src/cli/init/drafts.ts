@@ -4,6 +4,7 @@
 export type DraftKind =
   | 'local'
   | 'database'
+  | 'meters'
   | 'worker'
   | 'camera'
   | 'ekuiper'
@@ -89,6 +90,90 @@ rules.store {
   # missing or not a number is NULL, so one "unavailable" cannot spoil the column. For text, there is string().
   set = { topic = "topic", heat = "double(payload.heat)", payload = "rawPayload" }
   to_table = "readings"
+}
+
+log { level = info }
+`;
+
+const METERS = `# The meters of a plant: raw readings and newest values stay here, and the minutes go to a
+# central broker and InfluxDB. See docs/guides/meters.md.
+${HEAD}
+listeners.tcp { bind = "127.0.0.1:1883" }
+${STORE}${CONSOLE}
+# Every message as it was sent, for a week.
+tables.raw { path = "data/raw.db", keep = "7 days" }
+rules.raw { from = ["tele/+/SENSOR", "sensor/+/+"], to_table = raw }
+
+# One row for each device, with its newest values.
+tables.newest { path = "data/newest.db", key = ["device"] }
+rules.newest_energy {
+  from = ["tele/+/SENSOR"]
+  set {
+    device = "topic.split('/')[1]"
+    power = "double(payload.ENERGY.Power)", total = "double(payload.ENERGY.Total)"
+  }
+  to_table = newest
+}
+rules.newest_heat {
+  from = ["sensor/+/heat"]
+  set = { device = "topic.split('/')[1]", heat = "double(payload)" }
+  to_table = newest
+}
+
+# The minutes of nested JSON, by the meter's own time: one result for each number but the counter.
+rules.minute_json {
+  from   = ["tele/+/SENSOR"]
+  each   = "flatten(payload)"
+  where  = "key != 'ENERGY_Total'"
+  window = 1m
+  time   = "payload.Time"
+  to     = "minute/{1}/{key}"
+}
+# The minutes of the counter: what was used, also if the counter is reset.
+rules.minute_counter {
+  from   = ["tele/+/SENSOR"]
+  window = 1m
+  value  = "payload.ENERGY.Total"
+  time   = "payload.Time"
+  set    = { time = "start", increase = "round(increase, 6)" }
+  to     = "minute/{1}/kwh"
+}
+# The minutes of bare numbers, by their time of arrival.
+rules.minute_plain { from = ["sensor/+/+"], window = 1m, to = "minute/{1}/{2}" }
+
+# Only the minutes leave this machine. While the line is down, they wait in the store.
+bridges.mqtt.central {
+  server   = "tls+mqtt-tcp://broker.example.org:8883"
+  clientid = "edge-1"
+  forwards = [ { local_topic = "minute/#", remote_topic = "plants/edge-1/minute/#", qos = 1 } ]
+}
+
+# They also go into InfluxDB. For a login, add a user to url, and a password_file.
+tables.minutes { url = "http://127.0.0.1:8086/write?db=plant", tags = ["device", "name"] }
+rules.influx {
+  from = ["minute/+/+"]
+  set {
+    device = "topic.split('/')[1]", name = "topic.split('/')[2]", time = "payload.time"
+    mean = "payload.mean", min = "payload.min", max = "payload.max", increase = "payload.increase"
+  }
+  # A result has either mean, min and max, or increase. A missing field is then no error.
+  lenient  = true
+  to_table = minutes
+}
+
+# One alarm each time the mean power of five minutes rises above 2000 W.
+rules.five_minutes {
+  from   = ["tele/+/SENSOR"]
+  window = 5m
+  value  = "payload.ENERGY.Power"
+  time   = "payload.Time"
+  to     = "five/{1}/power"
+}
+rules.too_high {
+  from    = ["five/+/power"]
+  where   = "payload.mean > 2000"
+  changed = "payload.mean > 2000"
+  to      = "alarm/{1}/power"
 }
 
 log { level = info }
@@ -419,6 +504,12 @@ export const DRAFTS: Readonly<Record<DraftKind, StarterConfig>> = {
     about: 'each reading as a row in SQLite, PostgreSQL or MySQL',
     text: DATABASE,
     next: [...CHECKED, 'publish a reading, and query it: docs/guides/databases.md'],
+  },
+  meters: {
+    about: 'readings kept here, and their minutes sent to a central broker and InfluxDB',
+    text: METERS,
+    server: 'tls+mqtt-tcp://broker.example.org:8883',
+    next: ['in FILE: server, clientid, the url of InfluxDB, topics and fields: docs/guides/meters.md', ...CHECKED],
   },
   worker: {
     about: 'MQTT with workers of your own, which lose no message',

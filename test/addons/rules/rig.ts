@@ -19,6 +19,8 @@ export class RuleRig {
   writes = 0;
   /** The fetch of every message that a bridge brings. */
   fetch = 1;
+  /** Whether such a message equals the value that was retained already. */
+  isRepeat = false;
   readonly tables = new JournalTables({
     ...memoryJournal(),
     sessionPut: () => {},
@@ -109,7 +111,7 @@ export class RuleRig {
   private newEngine(): Rules {
     const { broker, clock, turn, metrics, targets, tables } = this;
     const store = { tables, journal: memoryJournal() };
-    const fetches = { of: ({ bridge }: Origin) => (bridge === null ? 0 : this.fetch), repeats: () => false };
+    const fetches = { of: ({ bridge }: Origin) => (bridge === null ? 0 : this.fetch), repeats: () => this.isRepeat };
     const times = { now: () => ({ boot: 'b', sinceMs: clock.mono() }) };
     const log = (_: unknown, id: string): void => void this.logged.push(id);
     return new Rules({ broker, clock, turn, metrics, targets, store, fetches, times, log });

@@ -44,16 +44,17 @@ describe('the result', () => {
     expect(rig.broker.published).toEqual([{ topic: 'out/a', payload, qos: 1, retain: false, by: 'rule:r' }]);
   });
 
-  test('is a row with the start as its time', async () => {
+  test.each([
+    [[], { topic: 'in/a', key: 'x', count: 1, mean: 4, min: 4, max: 4, last: 4 }],
+    [fields('sum'), { sum: 4 }],
+  ])('is a row with the start as its time, and has QoS 2 so that it waits for its commit', async (set, columns) => {
     const rows: unknown[] = [];
-    const rule = { ...WINDOW, set: [], to: '', toTable: 't', each: 'payload' };
-    const rig = await RuleRig.withWindows([rule], (row, at) =>
-      rows.push([JSON.parse(String(row.payload())), at?.sinceMs]),
-    );
+    const rule = { ...WINDOW, set, to: '', toTable: 't', each: 'payload' };
+    const rig = await RuleRig.withWindows([rule], (row) => rows.push([JSON.parse(String(row.payload())), row.qos]));
     rig.clock.advance(20_000);
     rig.publish('in/a', { x: 4 });
     rig.clock.advance(MINUTE);
-    expect(rows).toEqual([[{ topic: 'in/a', key: 'x', count: 1, mean: 4, min: 4, max: 4, last: 4 }, T0]]);
+    expect(rows).toEqual([[{ time: { $time: '2024-01-01T00:00:00.000Z' }, ...columns }, 2]]);
   });
 
   test('has null for a field that fails or overflows, and the exact mean of equal readings', async () => {
@@ -190,6 +191,15 @@ describe('readings', () => {
       rig.publish('in/a', payload);
     expect(sentAfter(rig, MINUTE)).toEqual([{ count: 5, sum: 8.5 }]);
     expect(rig.status()).toMatchObject({ dropped: { 'no-number': 7 }, lastError: null });
+  });
+
+  test('a retained value that a bridge fetches again counts once', async () => {
+    const rig = await rigWith();
+    for (const isRepeat of [false, true]) {
+      rig.isRepeat = isRepeat;
+      rig.publish('in/a', 1, true, { kind: 'bridge', clientId: '', username: null, bridge: 'mqtt:up' });
+    }
+    expect([sentAfter(rig, MINUTE), rig.status()?.dropped]).toEqual([[{ at: 0, sum: 1 }], { refetched: 1 }]);
   });
 
   test('a value that fails is an error, and double() takes a boolean', async () => {

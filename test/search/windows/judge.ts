@@ -41,6 +41,7 @@ function timesIn({ sum }: Result, { number }: SentReading): number {
 /** How often a reading may count, at least and at most. */
 function allowed(rule: Rule, reading: SentReading, earlier: readonly SentReading[], mayRepeatStart: boolean): number[] {
   const most = reading.message.qos === 1 ? reading.sends : 1;
+  // [exception 18] A reading for a later window has closed its own.
   const closers = rule === 'timed' ? earlier.filter((one) => startOf(one) > startOf(reading)) : [];
   if (closers.some(isAcknowledged) && !mayRepeatStart) return [0, 0];
   return [isAcknowledged(reading) && closers.length === 0 ? 1 : 0, most];

@@ -272,8 +272,7 @@ export class WindowRunner implements RuleKind, TimeoutUser {
     }
     counts.noteNulls(topicIn(name), this.transform.nulls());
     const passed = [...series.passedBy(id), options.name];
-    const timeMs = options.toTable === '' ? null : state.startMs;
-    this.parts.outbox.post({ output, content, passed, qos: resultQos(options), timeMs, isOwed: state.isAcknowledged });
+    this.parts.outbox.post({ output, content, passed, qos: resultQos(options), isOwed: state.isAcknowledged });
   }
 
   private resultOf(name: string, state: WindowState): ResultContent | DropCause {
