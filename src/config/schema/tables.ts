@@ -32,7 +32,7 @@ export const TABLE = block(
         check: (url) => (url === '' ? null : databaseUrlProblem(url)),
         text:
           'A server instead of a file: postgres://user@host/database, mysql:// for MySQL and MariaDB, ' +
-          'or the write URL of InfluxDB, such as http://host:8086/write?db=plant.',
+          'or the write URL of InfluxDB, which ends in /write?db=NAME or the like.',
         when: ALWAYS,
       }),
     ),

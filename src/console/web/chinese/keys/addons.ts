@@ -57,8 +57,8 @@ export const ADDON_KEYS: Readonly<Record<string, string>> = {
   'Maximum number of sites; reports of further ones are ignored.': '站点数量上限；超出部分的报告将被忽略。',
   'SQLite file. It is created with its folder, and several tables may share it.':
     'SQLite 文件。它连同所在文件夹一起创建，可由多个表共用。',
-  'A server instead of a file: postgres://user@host/database, mysql:// for MySQL and MariaDB, or the write URL of InfluxDB, such as http://host:8086/write?db=plant.':
-    '用服务器代替文件：postgres://user@host/database；MySQL 和 MariaDB 用 mysql://；InfluxDB 用它的写入 URL，例如 http://host:8086/write?db=plant。',
+  'A server instead of a file: postgres://user@host/database, mysql:// for MySQL and MariaDB, or the write URL of InfluxDB, which ends in /write?db=NAME or the like.':
+    '用服务器代替文件：postgres://user@host/database；MySQL 和 MariaDB 用 mysql://；InfluxDB 用它的写入 URL，其结尾形如 /write?db=NAME。',
   'Name of the table; on an SQL server also schema.table, and in InfluxDB the measurement. Absent = the name of this block.':
     '表的名称；在 SQL 服务器上也可写作 schema.table，在 InfluxDB 中即 measurement。未设置 = 本配置块的名称。',
   'Columns that identify a row. The table then keeps only the newest row for each key. Absent = it keeps every row.':
