@@ -24,7 +24,10 @@ export const CHAPTERS: readonly Chapter[] = [
       ...within('guides', 'central-broker metered-lines cloud webhooks proxy proxy-topics rest-api embedding'),
     ],
   },
-  { title: 'Guides: process messages', pages: within('guides', 'rules databases topics recording sparkplug') },
+  {
+    title: 'Guides: process messages',
+    pages: within('guides', 'meters rules windows databases topics recording sparkplug'),
+  },
   { title: 'Guides: secure', pages: within('guides', 'tls users accounts quotas hardening') },
   {
     title: 'Guides: operate',
