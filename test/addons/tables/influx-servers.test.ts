@@ -115,6 +115,26 @@ describe.skipIf(!hasInflux)('a table (needs influxd)', () => {
     expect((await bench.reasons('timed')).join()).toMatch(/^soon is no time.*not within the years/);
   });
 
+  it('gives the result of a window exactly the time of its start', async () => {
+    await bench.use(`tables.minutes { url = "${influx.url}", tags = [topic, key], commit_interval = 5ms }
+      rules.minutes { from = minutes, window = 1m, value = "payload.v", time = "payload.t", to_table = minutes }`);
+    const startMs = (Math.floor(Date.now() / 60_000) - 10) * 60_000;
+    await send(
+      'minutes',
+      [1, 2, 61].map((v) => ({ v, t: startMs + 1000 * v })),
+    );
+    const [point] = await until(async () => {
+      const points = await influx.query('SELECT * FROM minutes');
+      return points.length > 0 ? points : null;
+    });
+    expect(point).toMatchObject({
+      time: new Date(startMs).toISOString().replace('.000', ''),
+      topic: 'minutes',
+      count: 2,
+      mean: 1.5,
+    });
+  });
+
   it('keeps a backlog of which every point has the wrong type, until the server is mended', async () => {
     const admin = influx.url.replace('writer:s3cret@', '').concat('&u=writer&p=s3cret');
     await fetch(admin, { method: 'POST', body: 'taken n=1i' });
