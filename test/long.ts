@@ -48,7 +48,7 @@ export const GATES: readonly string[] = [
   // What users have stored and programmed.
   'test/upgrade/stored.test.ts',
   'test/admin/openapi/openapi.test.ts',
-  'test/e2e/console-{drops,logins,queues,work}.test.ts',
+  'test/e2e/console-{controls,drops,logins,phone,queues,truth,work}.test.ts',
 ];
 
 /** Floods, fault injection, model checks and browsers. Unless they are gates, only `make test-all` runs them. */

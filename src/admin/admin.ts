@@ -170,6 +170,7 @@ export interface ConfigControl {
   confirm?(caution: Caution): Promise<ChangeResult>;
   revert?(caution: Caution): Promise<ChangeResult>;
   trialStatus?(): TrialStatus;
+  unsettled?(): UnsettledKeys;
   /** The warnings of the running configuration about who gets in. */
   accessWarnings?(): { readonly key: string; readonly message: string }[];
   /** The file that kept changes are written to; null or absent where nothing can be kept. */
@@ -383,4 +384,12 @@ export interface ConsoleOptions {
   readonly matchesHash?: MatchesHash;
   /** Creates a hash for matchesHash; if absent, users cannot be added at run time. */
   readonly makeHash?: (password: string) => Promise<string>;
+}
+
+/** The paths of the keys whose running values may not stay. */
+export interface UnsettledKeys {
+  /** A restart ends them. */
+  readonly not_kept: string[][];
+  /** They are taken back unless the trial is confirmed. */
+  readonly on_trial: string[][];
 }

@@ -35,9 +35,11 @@ export function requestOf(id: OperationId, input: object = {}): ApiRequest {
   const [method, template] = id.split(' ');
   const { body, ...values } = input as Record<string, unknown>;
   const escaped = (name: string): string => encodeURIComponent(String(values[name] ?? ''));
-  const path = template.replaceAll(/\{(\w+)\}/g, (_, name: string) => escaped(name));
+  // A path cannot hold these names, so they go into the query.
+  const isDots = (name: string): boolean => /^\.\.?$/.test(escaped(name));
+  const path = template.replaceAll(/\{(\w+)\}/g, (_, name: string) => (isDots(name) ? '-' : escaped(name)));
   const query = Object.keys(values)
-    .filter((name) => values[name] !== undefined && !template.includes(`{${name}}`))
+    .filter((name) => values[name] !== undefined && (isDots(name) || !template.includes(`{${name}}`)))
     .map((name) => `${name}=${escaped(name)}`);
   const target = `/api/v4${path}${query.length === 0 ? '' : `?${query.join('&')}`}`;
   return { method, target, body: JSON.stringify(body) };

@@ -12,7 +12,7 @@ export const GATEWAY_FILE = v.object({
    */
   kind: v.picklist(['input', 'folder', 'state', 'store', 'database']),
   /** Its absence is worth a warning. */
-  isExpected: v.boolean(),
+  expected: v.boolean(),
 });
 
 export const INVENTORY = v.object({

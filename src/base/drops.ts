@@ -189,6 +189,8 @@ export class Drops {
   now: () => number = () => 0;
   /** Sees every report while a message is followed. */
   watcher: ((reason: DropCause, topic: string, source: DropSource, receiver: string) => void) | null = null;
+  /** Takes the text of a rule's error while a message is followed. */
+  explainer: ((text: string) => void) | null = null;
   /** Messages that a bridge or an add-on should have passed on, and has lost. */
   unforwarded = 0;
   /** How many of `lost` were only attempts. */

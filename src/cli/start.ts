@@ -327,7 +327,7 @@ async function runUntil(ended: Promise<Ending>, gateway: RunnableGateway, { tidy
 export function configOptions(command: Command): Command {
   command
     .option('-c, --config <file>', 'configuration file (.conf, .hocon, .json or .toml)')
-    .option('--set <key=value>', 'set one key, literally; may be repeated', collect, [])
+    .option('--set <key=value>', 'set one key, literally or to a list in JSON; may be repeated', collect, [])
     .option('--nanomq-defaults', "use NanoMQ's defaults (listen on every address) and its NANOMQ_* variables");
   return nanomqOptions(command).hook('preAction', () => {
     for (const set of command.opts<{ set: string[] }>().set)

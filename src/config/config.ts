@@ -166,7 +166,7 @@ export interface LoadOptions {
   readonly snapshot?: DiskSnapshot;
   /** Use NanoMQ's defaults for unset keys: listen on every address, allow anonymous clients. */
   readonly nanomqDefaults?: boolean;
-  /** `a.b=value`, taken literally; later entries win. */
+  /** `a.b=value`, as typed-value.ts reads it; later entries win. */
   readonly set?: readonly string[];
   /** Usually process.env. */
   readonly env?: Readonly<Record<string, string | undefined>>;

@@ -1,16 +1,17 @@
 // Overrides from the environment and the command line. Applies the environment (TIDEGATE__a__b=value,
-// TIDEGATE__a__b_FILE=path) and `--set a.b=value` to a tree; values are literal strings. Trees may share nodes, so the
-// path to a changed value is copied.
+// TIDEGATE__a__b_FILE=path) and `--set a.b=value` to a tree; see typed-value.ts for the values. Trees may share
+// nodes, so the path to a changed value is copied.
 
 import { resolve } from 'node:path';
 import { readBounded } from '../base/system/regular-file.ts';
 import { decodeSecret } from '../base/text/user-text.ts';
 import { fileError, type Position, type Problem } from './problem.ts';
+import { OVERRIDE_PREFIX } from './schema/substitution.ts';
 import { DiskSnapshot } from './snapshot.ts';
 import { parsePath } from './text/hocon.ts';
-import { type BlockNode, FORBIDDEN_KEY, formatPath, textNode, withNode } from './text/node.ts';
+import { type BlockNode, FORBIDDEN_KEY, formatPath, withNode } from './text/node.ts';
+import { typedNode } from './typed-value.ts';
 
-const PREFIX = 'TIDEGATE__';
 /** Secrets are short; a larger file means the path is wrong. */
 const MAX_SECRET_BYTES = 1024 * 1024;
 
@@ -18,11 +19,6 @@ interface Override {
   readonly path: readonly string[];
   readonly value: string;
   readonly at: Position;
-}
-
-/** The variable of the environment that sets a key. */
-export function variableFor(path: readonly string[]): string {
-  return PREFIX + path.join('__');
 }
 
 /** Applies the environment, then `--set`. Errors go to `problems`. */
@@ -35,7 +31,7 @@ export function applyOverrides(
   snapshot = new DiskSnapshot(),
 ): BlockNode {
   const overrides = [...fromEnvironment(env, cwd, problems, snapshot), ...fromSet(set, problems)];
-  for (const { path, value, at } of overrides) tree = withNode(tree, path, textNode(value, at));
+  for (const { path, value, at } of overrides) tree = withNode(tree, path, typedNode(path, value, at));
   return tree;
 }
 
@@ -48,12 +44,12 @@ function fromEnvironment(
   const found: Override[] = [];
   for (const name of Object.keys(env).sort()) {
     const text = env[name];
-    if (!name.startsWith(PREFIX) || text === undefined) continue;
+    if (!name.startsWith(OVERRIDE_PREFIX) || text === undefined) continue;
     const at = { file: `environment ${name}`, line: 0, column: 0 };
     const isFile = name.endsWith('_FILE');
-    const path = name.slice(PREFIX.length, isFile ? -'_FILE'.length : undefined).split('__');
+    const path = name.slice(OVERRIDE_PREFIX.length, isFile ? -'_FILE'.length : undefined).split('__');
     if (path.some((part) => part === '' || part === FORBIDDEN_KEY)) {
-      problems.push({ at, key: 'syntax', message: `${PREFIX}section__key expected` });
+      problems.push({ at, key: 'syntax', message: `${OVERRIDE_PREFIX}section__key expected` });
       continue;
     }
     const value = isFile ? snapshot.once(name, () => readSecret(resolve(cwd, text))) : { text };

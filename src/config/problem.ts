@@ -38,15 +38,23 @@ function inDialect({ at, key, message }: Problem): string {
   return message.replace(BARE_WORD, (found) => (found.startsWith('"') ? found : `"${found}"`));
 }
 
-/** `file:line:column: key: message`; without line and column for the environment and `--set`. */
-export function formatProblem(problem: Problem): string {
-  const { file, line, column } = problem.at;
-  const place = line > 0 ? `${file}:${line}:${column}` : file;
-  // Names come from the file: escape them so that no control sequence reaches a terminal, and nothing is invisible.
-  return `${place}: ${problem.key}: ${inDialect(problem)}`.replace(
+/** Names come from the file: escape them so that no control sequence reaches a terminal, and nothing is invisible. */
+function visible(text: string): string {
+  return text.replace(
     /[\p{Cc}\u00a0\u00ad\u200b\u200e\u200f\u2028-\u202e\u2060\u2066-\u2069\ufeff]/gu,
     (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`,
   );
+}
+
+/** `key: message`. */
+export function problemText(problem: Problem): string {
+  return visible(`${problem.key}: ${inDialect(problem)}`);
+}
+
+/** `file:line:column: key: message`; without line and column for the environment and `--set`. */
+export function formatProblem(problem: Problem): string {
+  const { file, line, column } = problem.at;
+  return `${visible(line > 0 ? `${file}:${line}:${column}` : file)}: ${problemText(problem)}`;
 }
 
 const FILE_ERRORS: ReadonlyMap<string, string> = new Map([

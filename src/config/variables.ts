@@ -2,10 +2,10 @@
 // Source: Kubernetes, "Service", on the environment variables for discovering services.
 import { decidesAccess, guardOf, isWritten } from './guards.ts';
 import type { Variables } from './nanomq/environment.ts';
-import { variableFor } from './overrides.ts';
 import type { Problem } from './problem.ts';
 import type { Key } from './schema/key.ts';
 import { ROOT } from './schema/schema.ts';
+import { variableFor } from './schema/substitution.ts';
 import { ACCESS, type Sink } from './sink.ts';
 import type { BlockNode } from './text/node.ts';
 import { nearest } from './values.ts';

@@ -146,7 +146,7 @@ export function accountsPath({ auth, persistence }: Config, folder: string | nul
   throw new GatewayError('CFG-INVALID', 'auth.dynamic_security.file: required when persistence is off');
 }
 
-/** The file for the audit trail of a site; null = none. */
+/** The file for the audit trail; null = none. */
 export function auditPath(config: Config): string | null {
   return besideStore(config, '-audit.jsonl');
 }

@@ -142,7 +142,7 @@ export class PartList {
       ready: around.ready,
       faults: around.faults,
       certificates: () => this.certificates.watch.list(),
-      api: () => started(this.web).siteApi(),
+      api: () => started(this.web).auditedApi(),
       bridges,
       proxies: () => this.proxies.proxies,
     });

@@ -5,17 +5,18 @@
 
 import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
-import type { Caution, ChangeResult, ConfigControl, JsonObject } from '../admin/admin.ts';
+import type { Caution, ChangeResult, ConfigControl, JsonObject, UnsettledKeys } from '../admin/admin.ts';
 import type { TrialStatus } from '../admin/sites/report.ts';
 import type { Timer } from '../base/clock.ts';
 import type { Cell } from '../base/metrics.ts';
 import { Mutex } from '../base/mutex.ts';
 import type { Config, Loaded } from '../config/config.ts';
+import { KEPT_NAME } from '../config/drop-ins.ts';
 import { same, valueAt } from '../config/keep.ts';
 import { unsetCommand } from '../config/locks.ts';
 import { outlivedWarnings } from '../config/overridden.ts';
-import { formatProblem, type Problem } from '../config/problem.ts';
-import { type Change, diffConfig } from '../config/reload.ts';
+import { ConfigError, formatProblem, type Problem, problemText } from '../config/problem.ts';
+import { type Change, changedKeys, diffConfig } from '../config/reload.ts';
 import type { BlockNode } from '../config/text/node.ts';
 import type { ConfigChanges } from './features/changes/changes.ts';
 import type { ApplyOptions, ChangesParts } from './features/changes/trials.ts';
@@ -140,6 +141,13 @@ export class RunningConfig implements Editor {
     return this.changes?.status() ?? { confirm_in_ms: null, trial: null };
   }
 
+  private unsettled(): UnsettledKeys {
+    const { set, edits, lasting, loaded } = this.revision;
+    const unkept = set.size + edits.length === 0 ? [] : changedKeys(lasting.tree, loaded.tree);
+    const [notKept, onTrial] = [unkept, this.changes?.onTrial() ?? []].map((keys) => keys.map(({ path }) => [...path]));
+    return { not_kept: notKept, on_trial: onTrial };
+  }
+
   /** Rereads the files and applies the differences. Discards edits that were not kept. Never rejects. */
   async reload(caution: Caution = {}): Promise<ChangeResult> {
     return (await this.loadChanges()).reload(caution);
@@ -179,6 +187,7 @@ export class RunningConfig implements Editor {
       revert: async (caution) => (await this.loadChanges()).revert(caution),
       keptFile: () => this.keptFile,
       trialStatus: () => this.trialStatus(),
+      unsettled: () => this.unsettled(),
       accessWarnings: () =>
         this.loaded.warnings.filter(({ access }) => access).map(({ key, message }) => ({ key, message })),
     };
@@ -244,7 +253,13 @@ export class RunningConfig implements Editor {
       this.parts.log('error', 'GW-RELOAD-FAILED', { error });
       this.count('refused');
     }
-    return invalid(error);
+    return invalid(cause instanceof ConfigError ? this.asTyped(cause, isReload) : error);
+  }
+
+  /** Leaves out the places that the gateway has made up for the values of a request. */
+  private asTyped({ problems }: ConfigError, isReload: boolean): string {
+    const isOwn = (file: string): boolean => file.startsWith('--set ') || (!isReload && file.endsWith(KEPT_NAME));
+    return problems.map((one) => (isOwn(one.at.file) ? problemText(one) : formatProblem(one))).join('\n');
   }
 
   /** Throws if the change is refused; the present configuration is then in force. */

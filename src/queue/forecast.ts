@@ -39,10 +39,12 @@ export class Forecaster {
     const fillMs = rate > 0 ? roomBytes / rate : Number.POSITIVE_INFINITY;
     // It stops growing once its oldest messages expire.
     const fills = Number.isFinite(fillMs) && (limits.maxAgeMs === 0 || ageMs + fillMs <= limits.maxAgeMs);
+    // The last samples may be from before the receiver left.
+    const isRead = queue.online && !queue.consumer?.problem;
     return {
       growth,
       fullInMs: queue.fullBy !== null ? 0 : fills ? Math.round(fillMs) : null,
-      emptyInMs: depth === 0 ? 0 : rate < 0 ? Math.round(now.bytes / -rate) : null,
+      emptyInMs: depth === 0 ? 0 : rate < 0 && isRead ? Math.round(now.bytes / -rate) : null,
     };
   }
 

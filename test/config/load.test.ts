@@ -48,11 +48,11 @@ describe('loadConfig', () => {
     ]);
   });
 
-  test('reads a secret from the file that ..._FILE names, without its last line end', () => {
+  test('reads a secret from the file that ..._FILE names, without the line ends after it', () => {
     const dir = tempFolder({ pw: 'from file#1\n', crlf: 'x\r\n', two: 'x\n\n' });
     const read = (name: string) =>
       config('', { env: { TIDEGATE__auth__password__u_FILE: join(dir, name) } }).auth.users[0].password;
-    expect([read('pw'), read('crlf'), read('two')]).toEqual(['from file#1', 'x', 'x\n']);
+    expect([read('pw'), read('crlf'), read('two')]).toEqual(['from file#1', 'x', 'x']);
   });
 
   test('names the variable whose file is missing, and never shows file contents', () => {

@@ -326,7 +326,7 @@ describe('words', () => {
   const used = textsIn(sources);
 
   test('a text that counts something has a singular', () => {
-    const neverOne = /busiest topics|topic filters at the same|next \{n\} seconds|\{n\} (is|gets|times) /;
+    const neverOne = /busiest topics|topic filters at the same|next \{n\} seconds|\{n\} (is|gets|times|comes) /;
     const counting = [...used].filter((word) => /\{n\} (\w+ )?\w+s\b/.test(word) && !neverOne.test(word));
     expect(counting.filter((word) => agreeing(word, 1) === word)).toEqual([]);
     expect(Object.keys(SINGULARS).filter((word) => !used.has(word))).toEqual([]);
@@ -342,6 +342,6 @@ describe('words', () => {
   });
 
   test('the pages name no address outside the gateway', () => {
-    for (const source of sources) expect(source).not.toMatch(/https?:\/\/(?!www\.w3\.org)/);
+    for (const source of sources) expect(source).not.toMatch(/https?:\/\/(?!www\.w3\.org|host:)/);
   });
 });

@@ -47,6 +47,12 @@ describe.skipIf(missing !== null)(`the shipped configuration${missing === null ?
     await device.connect('anonymous-device');
     await show('MQTT users');
     await press('Switch on MQTT users');
+    await page.getByText('first add an admin').waitFor();
+    await site.call('PUT', '/users/boss?keep=true', { role: 'admin', password: 'boss-password' });
+    await page.getByLabel('User', { exact: true }).fill('boss');
+    await page.getByLabel('Password').fill('boss-password');
+    await press('Log in');
+    await press('Switch on MQTT users');
     await page.getByText('anonymous-device', { exact: true }).waitFor();
     await page.getByText('client "anonymous-device" could not connect again').waitFor();
     await picture(page, 'switch-on-users');
@@ -54,25 +60,25 @@ describe.skipIf(missing !== null)(`the shipped configuration${missing === null ?
     await press('Apply anyway');
     await page.getByRole('button', { name: 'Add an MQTT user' }).waitFor();
     await site.start();
-    expect((await site.call('GET', '/recording')).data.topics).toEqual(['plant/#']);
-    expect((await site.call('GET', '/mqtt/users')).status).toBe(200);
+    const get = (where: string) => site.call('GET', where, undefined, 'boss:boss-password');
+    expect((await get('/recording')).data.topics).toEqual(['plant/#']);
+    expect((await get('/mqtt/users')).status).toBe(200);
   });
 
   test('the Overview shows the warnings about who gets in, until they are mended', async () => {
-    const conf = `${SHIPPED}\nauth.acl.rules = [], auth.no_match = allow, remote_changes.locked = [plugin], log.dir = idle`;
+    const conf = `${SHIPPED}\nlisteners.tcp.bind = "0.0.0.0:0", auth.allow_anonymous = true, log.dir = idle`;
     const { site, page, press } = await given('Overview', conf);
     const warnings = page.getByRole('list', { name: 'Warnings about access' });
     await warnings.waitFor();
     expect(await warnings.getByRole('listitem').allTextContents()).toEqual([
-      expect.stringMatching(/auth.acl.rules .*everything is allowed/),
-      expect.stringMatching(/remote_changes.locked plugin is no key/),
+      expect.stringMatching(/auth.allow_anonymous anybody who reaches/),
     ]);
     await picture(page, 'access-warnings');
     expect(await faults(page)).toEqual([]);
     await press('中文');
-    await page.getByText('一切操作都被允许').waitFor();
+    await page.getByText('的人都可以连接').waitFor();
     await site.reload(SHIPPED);
-    await page.getByText('一切操作都被允许').waitFor({ state: 'hidden' });
+    await page.getByText('的人都可以连接').waitFor({ state: 'hidden' });
   });
 
   test('an unset key is found; a reload is previewed, put on probation and reverted', async () => {

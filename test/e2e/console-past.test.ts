@@ -144,14 +144,14 @@ describe.skipIf(missing !== null)(`history in the console${missing === null ? ''
     await page.getByRole('button', { name: 'Pause' }).click();
     await page.getByText('Paused: 0 new lines').waitFor();
     await expect.poll(() => streams.length).toBe(1);
-    const body = `event: log\ndata: ${JSON.stringify(line)}\n\n`.repeat(3);
+    const body = `event: log\ndata: ${JSON.stringify({ ...line, time: 1 })}\n\n`.repeat(3);
     await streams[0].fulfill({ contentType: 'text/event-stream', body });
     await expect.poll(() => page.getByText('Paused:').textContent()).toBe('Paused: 3 new lines');
   });
 
   test('a dialog is sent once, however often Save or Enter is pressed', async () => {
     const page = await console('Rules');
-    const held = await holdBack(page, /\/rules\/once/);
+    const held = await holdBack(page, /\/rules\/once\?/);
     await page.getByRole('button', { name: 'Add a rule' }).click();
     const form = page.getByRole('dialog');
     await form.getByLabel('Name').fill('once');
@@ -159,8 +159,10 @@ describe.skipIf(missing !== null)(`history in the console${missing === null ? ''
     await form.getByLabel('Name').press('Enter');
     await expect.poll(() => held.length).toBeGreaterThan(0);
     await held[0].fulfill({ json: { code: 0 } });
+    await expect.poll(() => held.length).toBeGreaterThan(1);
+    await held[1].fulfill({ json: { code: 0 } });
     await page.getByText('Rule once added.').waitFor();
-    expect(held).toHaveLength(1);
+    expect(held.map((route) => route.request().url().includes('dry_run'))).toEqual([true, false]);
   });
 
   test('the disk shows the daily writes from the first minute on', async () => {

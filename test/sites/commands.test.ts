@@ -197,7 +197,7 @@ test.skipIf(!hasOpenssl())('a short revocation list is reported only near its en
     await fleet.site(
       name,
       `listeners.ssl { bind = "127.0.0.1:0", certfile = "${cert}", keyfile = "${key}", verify_peer = true
-        cacertfile = "${authority.ca}", crlfile = "${list}" }`,
+        fail_if_no_peer_cert = true, cacertfile = "${authority.ca}", crlfile = "${list}" }`,
     );
   const { text } = await fleet.run('sites --json');
   const days = [...text.matchAll(/"certificate_days": ?(\d+)/g)].map(([, count]) => Number(count));

@@ -26,6 +26,7 @@ const KINDS: ReadonlyMap<MsgId, EventKind> = new Map<MsgId, EventKind>([
   ['GW-REVERTED', 'configuration'],
   ['CFG-KEPT', 'configuration'],
   ['WEB-CHANGE', 'configuration'],
+  ['WEB-NOT-CHANGED', 'configuration'],
   ['AUTH-CHANGE', 'configuration'],
   ['PXY-DRAIN', 'configuration'],
   ['PXY-DISCOVERED', 'configuration'],

@@ -84,6 +84,7 @@ export class RuleCounts {
   }
 
   noteError(topic: string, text: string): void {
+    this.parts.metrics.drops.explainer?.(text);
     this.lastError = { atMs: this.parts.clock.now(), topic, text };
     this.parts.warn('warn', 'RULE-ERROR', { rule: this.name, topic, error: text });
   }

@@ -1,18 +1,13 @@
-// Keeps the audit trail of a site over restarts, as lines of JSON beside its store. Entries are appended, and the file
+// Keeps the audit trail over restarts, as lines of JSON beside the store. Entries are appended, and the file
 // is written again from memory when it has grown. Best effort: a full disk must not keep a request from working.
 import { appendFile } from 'node:fs/promises';
-import * as v from 'valibot';
 import { Mutex } from '../../base/mutex.ts';
 import { textOrEmpty } from '../../base/system/optional-files.ts';
 import { replaceFile } from '../../base/system/replace-file.ts';
-import { INT, NUMBER, TEXT } from '../http/schema.ts';
-import { readJson } from '../sites/protocol.ts';
 import { AUDIT_KINDS, type Audit, type KeptEntry, UPLINK } from './audit.ts';
 
 /** Twice what memory holds. */
 const MOST_LINES = 4000;
-const ENTRY = v.object({ time: NUMBER, user: TEXT, remote: TEXT, method: TEXT, path: TEXT, status: INT });
-const LINE = v.object({ kind: v.picklist(AUDIT_KINDS), entry: ENTRY });
 
 export class AuditFile {
   private readonly file: string;
@@ -29,7 +24,7 @@ export class AuditFile {
   start(): void {
     const lines = textOrEmpty(this.file).split('\n');
     this.lines = lines.length;
-    this.audit.restore(lines.flatMap((line) => readJson(LINE, Buffer.from(line)) ?? []));
+    this.audit.restore(lines.flatMap(entryOf));
     this.audit.onEntry = (kept) => this.add(kept);
   }
 
@@ -55,6 +50,16 @@ export class AuditFile {
     return this.inOrder.run(work).catch(() => {
       this.hasUnwritten = true;
     });
+  }
+}
+
+/** Nothing for a line that a power cut has damaged. */
+function entryOf(line: string): KeptEntry[] {
+  try {
+    const kept: KeptEntry = JSON.parse(line);
+    return AUDIT_KINDS.includes(kept.kind) && Number.isFinite(kept.entry.time) ? [kept] : [];
+  } catch {
+    return [];
   }
 }
 

@@ -1,5 +1,5 @@
-// Audit trail of the HTTP API: one log line per action, plus recent entries for the console. Bodies are never recorded:
-// they contain passwords and payloads.
+// Audit trail of the HTTP API: one log line per action, plus recent entries for the console. Of a body, only the
+// names of its keys are recorded: it contains passwords and payloads.
 import type { Clock } from '../../base/clock.ts';
 import type { Log } from '../../base/log/log.ts';
 import { cutText } from '../../base/text/cut.ts';
@@ -16,6 +16,8 @@ export interface AuditEntry {
   readonly method: string;
   readonly path: string;
   readonly status: number;
+  /** The keys that an admin's request has named, with spaces between them. */
+  readonly keys?: string;
 }
 
 /** Stands for the address of a request that came through the broker of a site. */
@@ -44,23 +46,18 @@ export class Audit {
     this.log = log;
   }
 
-  note(kind: AuditKind, user: string, remote: string, method: string, path: string, status: number): void {
-    const entry = this.keep(kind, user, remote, method, path, status);
+  note(kind: AuditKind, user: string, remote: string, method: string, path: string, status: number, keys = ''): void {
+    const { time: _, ...fields } = this.keep(kind, user, remote, method, path, status, keys);
+    const isDone = status < 400;
     // Successful changes appear at the default log level; failed attempts and routine use only at info.
-    const level = kind === 'setup' && status < 400 ? 'warn' : 'info';
-    this.log(level, kind === 'signed' ? 'SITE-REQUEST' : 'WEB-CHANGE', {
-      user,
-      remote,
-      method,
-      path: entry.path,
-      status,
-    });
+    const level = kind === 'setup' && isDone ? 'warn' : 'info';
+    this.log(level, kind === 'signed' ? 'SITE-REQUEST' : isDone ? 'WEB-CHANGE' : 'WEB-NOT-CHANGED', fields);
   }
 
   /** A dry run counts as routine use, so that it cannot push real changes out of the trail. */
-  noteDryRun(user: string, remote: string, method: string, path: string, status: number): void {
-    const entry = this.keep('use', user, remote, method, `${path}?dry_run=true`, status);
-    this.log('info', 'WEB-DRY-RUN', { user, remote, method, path: entry.path, status });
+  noteDryRun(user: string, remote: string, method: string, path: string, status: number, keys = ''): void {
+    const { time: _, ...fields } = this.keep('use', user, remote, method, `${path}?dry_run=true`, status, keys);
+    this.log('info', 'WEB-DRY-RUN', fields);
   }
 
   /** Records a login, which has its own log message. */
@@ -77,8 +74,17 @@ export class Audit {
   }
 
   /** Stores an entry without logging it. */
-  keep(kind: AuditKind, user: string, remote: string, method: string, path: string, status: number) {
-    const entry = { time: this.clock.now(), user, remote, method, path: cutText(path, PATH_CHARACTERS), status };
+  keep(
+    kind: AuditKind,
+    user: string,
+    remote: string,
+    method: string,
+    path: string,
+    status: number,
+    keys = '',
+  ): AuditEntry {
+    const call = { user, remote, method, path: cutText(path, PATH_CHARACTERS), status };
+    const entry = { time: this.clock.now(), ...call, ...(keys !== '' && { keys }) };
     this.restore([{ kind, entry }]);
     this.onEntry?.({ kind, entry });
     return entry;

@@ -5,8 +5,8 @@
 import * as v from 'valibot';
 import { phrase } from '../../base/text/phrases.ts';
 import { RIGHTS } from '../../formats/accounts.ts';
-import type { AccountsCaller, AccountsControl, AccountsOutcome, Json, JsonObject } from '../admin.ts';
-import { type Answer, done, fail } from '../http/answer.ts';
+import type { AccountsCaller, AccountsControl, AccountsOutcome, ApiProblem, Json, JsonObject } from '../admin.ts';
+import { type Answer, done, fail, refuse } from '../http/answer.ts';
 import { type Call, type RouteParts, route } from '../http/route.ts';
 import {
   ANY_OBJECT,
@@ -165,6 +165,16 @@ const LISTED: ReadonlyMap<string, string> = new Map([
   ['clients', 'username'],
 ]);
 
+/** mosquitto's commands take an empty filter, which matches nothing, and do not say which right is wrong. */
+function flawsOfRight(right: Json, index: number): ApiProblem[] {
+  const { topic, priority = 0 } = Object(right);
+  const flaws = [
+    ['topic', topic === '' && 'a topic filter is required'],
+    ['priority', !Number.isSafeInteger(priority) && 'a whole number expected'],
+  ] as const;
+  return flaws.flatMap(([key, flaw]) => (flaw ? { pointer: `/acls/${index}/${key}`, message: `${key}: ${flaw}` } : []));
+}
+
 /** Translates a document into commands; absent keys are left unchanged. */
 function commandsOf(kind: Kind, name: string, document: JsonObject, isNew: boolean): JsonObject[] | Answer {
   const { disabled, ...rest } = document;
@@ -178,6 +188,8 @@ function commandsOf(kind: Kind, name: string, document: JsonObject, isNew: boole
   }
   if (disabled !== undefined && (kind !== USERS || typeof disabled !== 'boolean'))
     return fail('value', 'disabled must be true or false', '/disabled');
+  const wrong = (Array.isArray(rest.acls) ? rest.acls : []).flatMap(flawsOfRight);
+  if (wrong.length > 0) return refuse(wrong);
   const commands: JsonObject[] = [
     { ...keys, command: `${isNew ? 'create' : 'modify'}${kind.command}`, [kind.key]: name },
   ];

@@ -61,6 +61,8 @@ const AEDES_ENTRIES: Entries = {
   tidegate_publish_dropped_total: [clients, 'offered', 'dropped'],
 };
 
+const HEARD: readonly Column[] = ['delivered'];
+
 /** Whether a series counts messages that came into the gateway. */
 function isIntake(name: string, labels: Labels): boolean {
   if (name === 'tidegate_bridge_matched_total') return isInbound(labels);
@@ -89,7 +91,8 @@ export function booksOf({ metrics, broker }: Pick<ConsoleOptions, 'metrics' | 'b
       if (isIntake(spec.name, one.labels)) received += one.read();
       const receiver = whose(one.labels);
       if (receiver === null) continue;
-      for (const column of columns) rowOf(receiver)[column] += one.read();
+      // A reading that a rule with silent_for has heard is where it was meant to go.
+      for (const column of one.labels.reason === 'heard' ? HEARD : columns) rowOf(receiver)[column] += one.read();
       if (isUnmatchedDrop(spec.name, one.labels)) rowOf(receiver).offered += one.read();
     }
     for (const { labels, value } of retired.values()) {

@@ -164,7 +164,7 @@ export const INSPECT_ROUTES = [
     role: 'admin',
     reply: { data: INVENTORY },
     handle: async ({ caller }, { inventory }) => {
-      if (inventory === undefined) return fail('unavailable', 'the configuration is not from a file');
+      if (inventory === undefined) return fail('missing', 'the configuration is not from a file');
       // The texts hold secrets, which only a user of the control socket could read anyway.
       return { data: { ...(await inventory()), ...(caller.via !== 'socket' && { texts: {} }) } };
     },

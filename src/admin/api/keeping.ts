@@ -53,6 +53,8 @@ export const KEPT = component(
     /** The id of the trial that it is part of. */
     trial: v.optional(TEXT),
     warnings: v.optional(arrayOf(TEXT)),
+    /** For a dry run: the warnings that only this change brings. */
+    new_warnings: v.optional(arrayOf(TEXT)),
   }),
 );
 export type KeptJson = TypeOf<typeof KEPT>;

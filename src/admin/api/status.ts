@@ -32,6 +32,9 @@ const NODE = v.object({
   /** `command` puts them back into their queue. */
   dead_letters: v.optional(arrayOf(v.object({ queue: TEXT, count: INT, command: TEXT }))),
   ...TRIAL_STATUS.entries,
+  /** The paths of the keys that a restart would take back, and of those that the open trial would. */
+  not_kept: v.optional(arrayOf(arrayOf(TEXT))),
+  on_trial: v.optional(arrayOf(arrayOf(TEXT))),
   config_file: v.optional(v.nullable(TEXT)),
   node_version: TEXT,
   memory: INT,
@@ -63,6 +66,7 @@ function nodeRow(parts: RouteParts): NodeJson {
       command: `tidegate ctl queue retry ${shellWord(name)}`,
     })),
     ...(config.trialStatus?.() ?? { confirm_in_ms: null }),
+    ...config.unsettled?.(),
     config_file: parts.configFile,
     node_version: nodeVersion,
     memory: residentBytes(),

@@ -12,8 +12,9 @@ import { ownerOf } from '../../base/net/networks.ts';
 import { hasMoreValues, MOST_VALUES } from '../../base/text/json.ts';
 import { PHRASES } from '../../base/text/phrases.ts';
 import { UPLINK } from '../access/audit.ts';
+import { keysOfBody } from '../access/audit-keys.ts';
 import type { Json } from '../admin.ts';
-import { type Answer, type ErrorId, fail } from './answer.ts';
+import { type Answer, type ErrorId, fail, isObject } from './answer.ts';
 import { type BodyFault, bodyLimit, discardBody, parseJson, readBody } from './body.ts';
 import { HeldBody } from './held-body.ts';
 import { OpenStreams } from './open-streams.ts';
@@ -211,6 +212,7 @@ export class App {
     const asking = askingOf(incoming, this);
     let caller: Caller = { username: '', role: 'viewer', via: 'open' };
     let answer: Answer<ErrorId>;
+    const asked: { body: Json } = { body: null };
     const body = new HeldBody(this.parts.ledger);
     try {
       const admitted = await this.admit(asking, route);
@@ -219,7 +221,7 @@ export class App {
         return;
       }
       caller = admitted;
-      answer = await this.answer(route, { params, asking, caller }, target, incoming, body);
+      answer = await this.answer(route, { params, asking, caller }, target, incoming, body, asked);
     } catch (error) {
       answer = this.internal(error);
     } finally {
@@ -227,8 +229,9 @@ export class App {
     }
     const isChange = route.method !== 'GET' && route.quiet !== true;
     if (isChange) {
-      const call = [caller.username, asking.remote, route.method, target.path, answer.status] as const;
-      if (isDryRun(route, target)) this.parts.audit.noteDryRun(...call);
+      const keys = route.role === 'admin' ? keysOfBody(asked.body) : '';
+      const call = [caller.username, asking.remote, route.method, target.path, answer.status, keys] as const;
+      if (isDryRun(route, target, asked.body)) this.parts.audit.noteDryRun(...call);
       else this.parts.audit.note(route.role === 'admin' ? 'setup' : 'use', ...call);
     }
     if (answer.stream !== undefined) this.streams.watch(outgoing, this.parts.access.ticket(asking, caller));
@@ -242,16 +245,20 @@ export class App {
     return { username: '', role: 'viewer', via: 'open' };
   }
 
+  /** @param asked gets the body, for the audit trail */
   private async answer(
     route: ApiRoute,
-    { params, asking, caller }: Omit<RawCall, 'query' | 'body'>,
+    { params: inPath, asking, caller }: Omit<RawCall, 'query' | 'body'>,
     target: RequestTarget,
     incoming: IncomingMessage,
     held: HeldBody,
+    asked: { body: Json },
   ): Promise<Answer<ErrorId>> {
-    const query = readQuery(target.query, new Set(Object.keys(route.query ?? {})));
-    if (typeof query === 'string') return fail('query', query);
-    let body: Json = null;
+    const given = readQuery(target.query, new Set([...Object.keys(route.query ?? {}), ...Object.keys(inPath)]));
+    if (typeof given === 'string') return fail('query', given);
+    // No path can hold the names "." and "..", so the query may give a parameter of the path.
+    const params = Object.fromEntries(Object.entries(inPath).map(([name, value]) => [name, given.get(name) ?? value]));
+    const query = new Map([...given].filter(([name]) => !Object.hasOwn(inPath, name)));
     let source: Buffer | undefined;
     if (route.body !== undefined) {
       const bytes = await this.bodyOf(route, asking, incoming, held);
@@ -264,11 +271,11 @@ export class App {
           return fail('tooLarge', `more than ${MOST_VALUES} JSON values`);
         const parsed = parseJson(bytes);
         if ('problem' in parsed) return fail('json', parsed.problem);
-        body = parsed.value;
+        asked.body = parsed.value;
         source = bytes;
       }
     }
-    return route.handle({ params, query, body, source, caller, asking }, this.parts);
+    return route.handle({ params, query, body: asked.body, source, caller, asking }, this.parts);
   }
 
   /** Unauthenticated callers get a small body limit, a short timeout and a share of the slots. */
@@ -354,6 +361,8 @@ export class App {
   }
 }
 
-function isDryRun({ query = {} }: ApiRoute, target: RequestTarget): boolean {
+function isDryRun({ path, query = {} }: ApiRoute, target: RequestTarget, body: Json): boolean {
+  if (path.endsWith('/config') && isObject(body) && body.check === true) return true;
+  if (path.endsWith('/test_connection')) return isObject(body) && !body.publish_to;
   return 'dry_run' in query && new URLSearchParams(target.query).get('dry_run') === 'true';
 }

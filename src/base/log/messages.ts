@@ -89,6 +89,7 @@ export const MESSAGES = {
   'WEB-LOCKED': 'too many failed logins from one address; it must wait',
   'WEB-BUSY': 'HTTP request refused: too many others are in progress',
   'WEB-CHANGE': 'change made through the HTTP API',
+  'WEB-NOT-CHANGED': 'a change through the HTTP API was refused',
   'WEB-DRY-RUN': 'dry run through the HTTP API; nothing was changed',
   'WEB-LOGIN': 'login at the console',
   'WEB-NOT-KEPT': 'console logins cannot be saved; users must log in again after a restart',

@@ -164,6 +164,7 @@ export const PHRASES = {
   // Who gets in
   anybodyReachable: 'anybody who reaches a listener that is not on loopback can connect',
   anybodyHere: 'anybody who reaches this listener can connect',
+  adminFirst: 'the console would then need a login; first add an admin on its page Security',
   firstUser: 'make the first user with: tidegate ctl user set admin --role admin',
   keysOverHttp: 'keys come over http: an attacker on the network can replace them and sign any token',
   ldapInClear: 'passwords are sent unencrypted: anyone on the network path can read them',

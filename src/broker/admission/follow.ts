@@ -129,6 +129,10 @@ export class Follower {
     this.expected.set(topic, watches);
   }
 
+  explain(text: string): void {
+    this.trail?.note(text);
+  }
+
   /** A drop belongs to the message being handled, or is a path of its own: an unmatched frame, an expired message. */
   dropped(reason: DropCause, topic: string, source: DropSource, receiver: string): void {
     const isOwn = OF_ANY_TOPIC.has(reason) ? topic === this.topic : !OF_OTHERS.has(reason);

@@ -226,11 +226,13 @@ export class Pipeline implements Admitter {
     const follower = this.follower ?? new Follower(this.core);
     this.follower = follower;
     drops.watcher = follower.dropped.bind(follower);
+    drops.explainer = follower.explain.bind(follower);
     follower.watches.add(watch);
     return () => {
       if (!follower.watches.delete(watch) || follower.watches.size > 0) return;
       this.follower = null;
       drops.watcher = null;
+      drops.explainer = null;
     };
   }
 

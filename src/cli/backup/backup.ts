@@ -70,7 +70,7 @@ async function backup(folder: string, options: StartOptions, io: Io): Promise<vo
         const name = copyName(i, path);
         const sha256 = await copyTo(join(draft, name), source, origin, io).catch((error: unknown) => {
           // The gateway deletes some files when it is done with them.
-          if (source.isExpected || existsSync(real)) throw error;
+          if (source.expected || existsSync(real)) throw error;
         });
         if (sha256 === undefined) continue;
         const bytes = sizeOrZero(join(draft, name));
@@ -112,7 +112,7 @@ function sourcesOf({ main, places, workdir, isWorkdirKnown }: BackupOrigin): {
   const [sources, absent]: [SourceFile[], string[]] = [[], []];
   const lacking = new Set<GatewayFile['kind']>();
   const look = (file: GatewayFile, mayBeFolder: boolean): void => {
-    const { key, path, kind, isExpected } = file;
+    const { key, path, kind, expected } = file;
     try {
       const real = realpathSync(resolve(workdir, path));
       const stats = statSync(real);
@@ -123,11 +123,11 @@ function sourcesOf({ main, places, workdir, isWorkdirKnown }: BackupOrigin): {
       else absent.push(`${path} (${key}), which is not a plain file`);
     } catch (error) {
       // A block that is switched off may name any file.
-      if (errorCode(error) !== 'ENOENT' && (isExpected || kind !== 'input')) throw cannot(`read ${path}`, error);
-      if (isExpected && !isWorkdirKnown && !isAbsolute(path))
+      if (errorCode(error) !== 'ENOENT' && (expected || kind !== 'input')) throw cannot(`read ${path}`, error);
+      if (expected && !isWorkdirKnown && !isAbsolute(path))
         throw failed(`there is no ${path} (${key}) in ${workdir}; run backup in the gateway's working folder`);
-      if (isExpected) absent.push(`${path} (${key}), which does not exist`);
-      if (isExpected) lacking.add(kind);
+      if (expected) absent.push(`${path} (${key}), which does not exist`);
+      if (expected) lacking.add(kind);
     }
   };
   for (const file of places) if (file.kind !== 'folder') look(file, file.kind === 'input');

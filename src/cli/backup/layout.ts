@@ -43,7 +43,7 @@ export function layoutOf(manifest: Manifest, folder: string, workdir: string, se
 }
 
 function guessedPlace({ path }: SavedFile, copy: string): GatewayFile {
-  const place = { key: '', path, isExpected: true };
+  const place = { key: '', path, expected: true };
   if (HASHED.test(basename(path))) return { ...place, kind: 'input', path: dirname(path) };
   return { ...place, kind: isDatabase(copy) ? 'database' : 'input' };
 }

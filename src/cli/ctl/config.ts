@@ -94,7 +94,7 @@ const AUDIT_COLUMNS: readonly Column<AuditEntry>[] = [
   column('USER', 'user'),
   column('ADDRESS', 'remote'),
   column('STATUS', 'status', true),
-  { title: 'CALL', value: (row) => `${row.method} ${row.path}` },
+  { title: 'CALL', value: (row) => `${row.method} ${row.path} ${row.keys ?? ''}`.trimEnd() },
 ];
 const SUBSCRIPTION_COLUMNS: readonly Column<SubscriptionJson>[] = [
   column('CLIENT', 'clientid'),

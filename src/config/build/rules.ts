@@ -25,16 +25,27 @@ export function buildRules(root: CheckedRoot, isOwn: OwnAddressTest, sink: Sink)
   const rules = [...root.rules.named].map(([name, block]) => buildRule(name, block, sink));
   for (const [index, block] of root.rules.repub.entries()) rules.push(...buildRepub(index, block, isOwn, sink));
   for (const block of root.rules.repub) checkEffects(REPUB, block, sink);
-  for (const rule of rules) {
-    if (rule.toNng !== '' && !isSending(root, rule.toNng))
-      sink.warn(rule.source, `rules.${rule.name}.to_nng`, `no NNG bridge named "${rule.toNng}" sends`);
-    for (const from of rule.from)
-      if (from.startsWith('nng:') && !isReceiving(root, from.slice(4)))
-        sink.warn(rule.source, `rules.${rule.name}.from`, `no NNG bridge named "${from.slice(4)}" receives`);
-    if (rule.toWebhook && root.webhook === null)
-      sink.warn(rule.source, `rules.${rule.name}.to_webhook`, 'no webhook is configured');
-  }
+  const has = (type: NngType, name: string): boolean => root.bridges.nng[type].has(name);
+  for (const rule of rules)
+    for (const [key, message] of looseEnds(rule, has, root.webhook !== null))
+      sink.warn(rule.source, `rules.${rule.name}.${key}`, message);
   return rules;
+}
+
+type NngType = 'pub' | 'sub' | 'push' | 'pull' | 'pair';
+
+/** The keys of a rule that name something which is not configured. */
+export function* looseEnds(
+  { toNng, from, toWebhook }: RuleConfig,
+  hasBridge: (type: NngType, name: string) => boolean,
+  hasWebhook: boolean,
+): Generator<[key: string, message: string]> {
+  const lacks = (types: readonly NngType[], name: string): boolean => !types.some((type) => hasBridge(type, name));
+  if (toNng !== '' && lacks(['pub', 'push', 'pair'], toNng)) yield ['to_nng', `no NNG bridge named "${toNng}" sends`];
+  for (const source of from)
+    if (source.startsWith('nng:') && lacks(['sub', 'pull', 'pair'], source.slice(4)))
+      yield ['from', `no NNG bridge named "${source.slice(4)}" receives`];
+  if (toWebhook && !hasWebhook) yield ['to_webhook', 'no webhook is configured'];
 }
 
 /** Builds one rules.<name>; also used for REST input. */
@@ -162,13 +173,3 @@ const DEFAULTS = {
   maxValues: MOST_VALUES,
   lenient: true,
 } as const;
-
-function isSending(root: CheckedRoot, name: string): boolean {
-  const { pub, push, pair } = root.bridges.nng;
-  return pub.has(name) || push.has(name) || pair.has(name);
-}
-
-function isReceiving(root: CheckedRoot, name: string): boolean {
-  const { sub, pull, pair } = root.bridges.nng;
-  return sub.has(name) || pull.has(name) || pair.has(name);
-}

@@ -1,6 +1,5 @@
 // Finds a substitution that stays literal text: HOCON substitutes only outside quotes, and TOML never does. Pure.
 // Source: HOCON.md, "Substitutions".
-import { variableFor } from '../overrides.ts';
 import { isToml } from '../problem.ts';
 import { parsePath } from '../text/hocon.ts';
 import type { ScalarNode } from '../text/node.ts';
@@ -67,4 +66,12 @@ function environmentAdvice(path: string): string {
     return 'write the value, or move this setting to tidegate.d/NAME.conf, where HOCON substitutes it';
   const variable = variableFor(keys);
   return `leave the key out, and set ${variable} in the environment, or ${variable}_FILE to a file with the value`;
+}
+
+/** Of the variables that override keys. */
+export const OVERRIDE_PREFIX = 'TIDEGATE__';
+
+/** The variable of the environment that sets a key. */
+export function variableFor(path: readonly string[]): string {
+  return OVERRIDE_PREFIX + path.join('__');
 }

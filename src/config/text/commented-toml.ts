@@ -1,7 +1,7 @@
 // Rewrites a commented HOCON text of our own as TOML, with each comment at its key: the drafts of `tidegate init` and
 // the examples of the manual. TOML has no references, so a key that is read from the environment becomes a comment
 // that names its variable. Pure. Throws if the text has something else that TOML cannot say.
-import { variableFor } from '../overrides.ts';
+import { variableFor } from '../schema/substitution.ts';
 import { parseHocon } from './hocon.ts';
 import { type BlockNode, isNull, type Node } from './node.ts';
 import { resolveTree } from './resolve.ts';

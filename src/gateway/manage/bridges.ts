@@ -42,22 +42,20 @@ import {
   readReqRule,
   readSubscription,
 } from '../../config/documents.ts';
-import { flagNode, hidesFiles, same, valueAt, withoutNode } from '../../config/keep.ts';
+import { flagNode, same, valueAt } from '../../config/keep.ts';
 import { blockNode, nodeAt, withNode } from '../../config/text/node.ts';
 import { isTree } from '../../config/tree.ts';
 import { bridgePath } from '../bridging.ts';
 import type { StallsPart } from '../features/stalls/part.ts';
 import { mqttBridgeOptions } from '../options.ts';
 import { type Edit, type EditedBlock, type Editor, withNamed } from './edits.ts';
-import { planBridge } from './kept-bridge.ts';
+import { planBridge, planRemoval } from './kept-block.ts';
 
 type BridgeConfig = NngBridgeConfig | MqttBridgeConfig;
 type SendingRule = ForwardRuleConfig | NngReqConfig['work' | 'requests'][number];
 
 /** Limit on concurrent connection tests. */
 const MOST_PROBES = 4;
-
-const REMAINS = 'other files define this bridge, so it cannot be removed: it is kept disabled';
 
 const MISSING = { ok: false, why: 'missing' } as const;
 
@@ -114,18 +112,8 @@ export class BridgesControl implements BridgeControl {
       const edit = editOf(type, name, null);
       return {
         edit,
-        plan: (kept, load) => {
-          const before = valueAt(load([], '').tree, path);
-          const tree = withoutNode(kept, path);
-          if (!isTree(before) || hidesFiles(kept, path))
-            return { tree, holds: (next) => valueAt(next.tree, path) === undefined };
-          return {
-            tree: withNode(tree, [...path, 'enable'], flagNode(false)),
-            holds: (next) => same(valueAt(next.tree, path), { ...before, enable: false }),
-            edit: (next) => editOf(type, name, blockOf(next, type, name)),
-            note: REMAINS,
-          };
-        },
+        plan: (kept, load) =>
+          planRemoval('bridge', path, kept, load, (next) => editOf(type, name, blockOf(next, type, name))),
       };
     });
   }
@@ -251,6 +239,7 @@ export class BridgesControl implements BridgeControl {
       return {
         edit: editOf(type, name, { ...read, node }),
         plan: (kept, load) => planBridge({ type, name, node, wanted: read.tree }, kept, load),
+        warnings: read.warnings,
       };
     });
   }

@@ -161,12 +161,13 @@ export class Web {
     await this.process?.stop();
   }
 
-  /** The REST API for the requests of a site, whether or not it listens anywhere. A site keeps its audit trail. */
-  async siteApi(): Promise<HttpServer> {
+  /** The REST API for the console or the requests of a site, with an audit trail that outlasts a restart. */
+  async auditedApi(): Promise<HttpServer> {
     const server = await this.api();
     const file = auditPath(this.first);
-    if (file === null || this.auditFile !== null) return server;
+    if (file === null) return server;
     const { AuditFile } = await import('../../admin/access/audit-file.ts');
+    if (this.auditFile !== null) return server;
     this.auditFile = new AuditFile(file, server.audit);
     this.auditFile.start();
     return server;
@@ -185,7 +186,7 @@ export class Web {
   private async open(): Promise<void> {
     const { httpServer, metrics } = this.first;
     this.process ??= await this.measure();
-    if (httpServer !== null) this.server ??= await this.listen('http_server', await this.api());
+    if (httpServer !== null) this.server ??= await this.listen('http_server', await this.auditedApi());
     if (metrics !== null) this.metricsServer ??= await this.listen('metrics', await this.prometheus(metrics));
   }
 

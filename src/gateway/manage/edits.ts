@@ -55,6 +55,8 @@ export interface EditPlan {
 export interface EditRequest {
   readonly edit: Edit;
   readonly plan: (kept: BlockNode, load: LoadKept) => EditPlan;
+  /** What `check` would say of the block. */
+  readonly warnings?: readonly string[];
 }
 
 /** Called once earlier changes are done; it may refuse. */

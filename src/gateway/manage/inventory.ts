@@ -6,7 +6,7 @@ import type { GatewayFile, GatewayInventory } from '../../admin/admin.ts';
 import { maskUrl } from '../../base/net/url.ts';
 import type { Loaded, LoadOptions } from '../../config/config.ts';
 import { isRead, namedFiles } from '../../config/named-files.ts';
-import { variableFor } from '../../config/overrides.ts';
+import { variableFor } from '../../config/schema/substitution.ts';
 import { formatPath } from '../../config/text/node.ts';
 import { accountsPath, archivePath, filesBesideStore, loginsPath } from '../options.ts';
 import type { RunningConfig } from '../running.ts';
@@ -23,7 +23,7 @@ export function inventoryOf(
   const found = new Map<string, GatewayFile>();
   for (const file of configurations.flatMap((loaded) => filesOf(loaded, workdir))) {
     const id = resolve(workdir, file.path);
-    if (found.get(id)?.isExpected !== true) found.set(id, file);
+    if (found.get(id)?.expected !== true) found.set(id, file);
   }
   const places = [...found.values()].sort((a, b) => ORDER.indexOf(a.kind) - ORDER.indexOf(b.kind));
   const tables = configurations.toReversed().flatMap(({ config }) => config.tables.filter(({ path }) => path !== ''));
@@ -89,8 +89,8 @@ function filesOf(loaded: Loaded, workdir: string): GatewayFile[] {
   const own = (file: string): string => (files[0].startsWith(workdir + sep) ? relative(workdir, file) : file);
   const kept = own(keptPath(loaded) ?? '');
   const found: GatewayFile[] = [];
-  const add = (kind: GatewayFile['kind'], key: string, path: string, isExpected = true): void => {
-    if (path !== '') found.push({ key, path, kind, isExpected });
+  const add = (kind: GatewayFile['kind'], key: string, path: string, expected = true): void => {
+    if (path !== '') found.push({ key, path, kind, expected });
   };
   for (const file of files) add('input', 'configuration', own(file));
   add('input', 'configuration', kept, false);

@@ -17,17 +17,18 @@ import type {
 import type { TargetKind } from '../../base/receivers.ts';
 import type { Taps } from '../../bridge/nng/taps.ts';
 import type { Engine } from '../../broker/broker.ts';
-import type { Config } from '../../config/config.ts';
+import { looseEnds } from '../../config/build/rules.ts';
+import type { Config, Loaded } from '../../config/config.ts';
 import { type DocumentProblem, readRule, ruleDocument } from '../../config/documents.ts';
-import { same, valueAt, withoutNode } from '../../config/keep.ts';
+import { valueAt } from '../../config/keep.ts';
 import { skippedRule } from '../../config/nanomq/refused-rules.ts';
 import { ConfigError, formatProblem, type Problem } from '../../config/problem.ts';
 import type { RuleConfig } from '../../config/rules.ts';
-import { withNode } from '../../config/text/node.ts';
 import { isTree, type Tree } from '../../config/tree.ts';
 import { UNSENT_TABLE, WINDOW_TABLE } from '../../mqtt/client-id.ts';
 import type { Common, Part, Prepared, Transition } from '../lifecycle.ts';
 import { type Edit, type EditedBlock, type Editor, withNamed } from '../manage/edits.ts';
+import { planRemoval, planRule } from '../manage/kept-block.ts';
 import { RetainedFetches } from './retained-fetches.ts';
 
 export interface RuleWiringParts extends Common {
@@ -166,24 +167,26 @@ export class RulesControl implements RuleControl, Part {
     if (enable && toTable !== '' && !this.parts.editor.loaded.config.tables.some((table) => table.name === toTable))
       problems.push({ key: 'to_table', text: 'there is no such table' });
     if (problems.length > 0) return { ...wrong(problems), why: 'invalid' };
-    const path = ['rules', name];
-    return this.parts.editor.edit(`rule ${name} changed`, keep, caution, () => ({
-      edit: editOf(name, { ...read, node: null }),
-      plan: (kept) => ({
-        tree: withNode(kept, path, read.node),
-        holds: (next) => same(valueAt(next.tree, path), read.tree),
-      }),
-    }));
+    return this.parts.editor.edit(`rule ${name} changed`, keep, caution, ({ config: { bridges, webhook } }) => {
+      const ends = looseEnds(read.value, (type, own) => bridges.nng[type].some((one) => one.name === own), !!webhook);
+      return {
+        edit: editOf(name, { ...read, node: null }),
+        plan: (kept, load) => planRule(['rules', name], read, kept, load),
+        warnings: [...read.warnings, ...[...ends].map((end) => end.join(': '))],
+      };
+    });
   }
 
   remove(name: string, keep = false, caution: Caution = {}): Promise<ChangeResult> {
     const path = ['rules', name];
     return this.parts.editor.edit(`rule ${name} removed`, keep, caution, ({ config }) => {
       if (!config.rules.some((rule) => rule.name === name)) return { ok: false, why: 'missing' };
-      return {
-        edit: editOf(name, null),
-        plan: (kept) => ({ tree: withoutNode(kept, path), holds: (next) => valueAt(next.tree, path) === undefined }),
+      const remaining = ({ config: { rules }, tree, masked }: Loaded): Edit => {
+        const value = rules.find((rule) => rule.name === name) as RuleConfig;
+        const [own, shown] = [tree, masked].map((whole) => valueAt(whole, path) as Tree);
+        return editOf(name, { value, tree: own, masked: shown, node: null });
       };
+      return { edit: editOf(name, null), plan: (kept, load) => planRemoval('rule', path, kept, load, remaining) };
     });
   }
 

@@ -386,7 +386,7 @@ describe('changing', () => {
     stage.logTail.lines.push(line);
     expect(await ctl('log')).toContain('1970-01-01T00:00:00.000Z  warn   GW-X  said a=b n=1\n');
     await ctl('set', 'mqtt.max_qos=1');
-    expect(await ctl('audit')).toMatch(/ admin {2}127\.0\.0\.1 {5}200 {2}POST \/api\/v4\/config\n/);
+    expect(await ctl('audit')).toMatch(/ admin {2}127\.0\.0\.1 {5}200 {2}POST \/api\/v4\/config mqtt.max_qos\n/);
     expect(await ctl('subscriptions')).toMatch(/^CLIENT {2}QOS {2}TOPIC FILTER\n/);
     expect(await ctl('access')).toMatch(/^LISTENER {2}ANONYMOUS {2}USERS/);
   });

@@ -134,4 +134,36 @@ export const ADMIN_WORDS: Readonly<Record<string, string>> = {
   'address {n}': '地址 {n}',
   'This console has no user yet. Make the first one on its own machine:':
     '此控制台还没有用户。请在网关所在的机器上创建第一个用户：',
+  'This was removed meanwhile, so nothing is saved.': '此项已被删除，因此没有保存任何内容。',
+  'This was changed meanwhile, so nothing is saved. Open it again to see the change.':
+    '此项已被修改，因此没有保存任何内容。请重新打开以查看修改。',
+  'Nothing would change.': '不会有任何变化。',
+  'one on each line; empty = none': '每行一个；留空 = 无',
+  'If these changes were applied': '如果应用这些更改',
+  'Silent topics': '静默的主题',
+  'Newer messages': '更新的消息',
+  'A chart has at most ten topics. Narrow the filter to see others.':
+    '一张图表最多显示十个主题。请缩小过滤器的范围以查看其他主题。',
+  'Change or stop': '修改或停止',
+  Warnings: '警告',
+  'Nothing is changed yet. Is this what you want?': '尚未做任何更改。这是您想要的吗？',
+  'On trial: it is taken back unless you confirm it.': '试运行中：若不确认，将被撤销。',
+  'Save anyway': '仍然保存',
+  'The page was not connected here, so entries may be missing.': '页面在此处曾断开连接，可能缺少条目。',
+  'Not shown here: {n}': '此处未显示：{n}',
+  Paused: '已暂停',
+  Trial: '试运行',
+  'That would take back:': '届时将撤销：',
+  'A trial is running. This change joins it, and is taken back with it.':
+    '正在试运行。此更改将加入其中，并随之一起撤销。',
+  'on trial': '试运行中',
+  'until the restart': '重启前有效',
+  'unchanged with a spool, else 0': '有暂存区时不变，否则为 0',
+  'The key {n} comes twice.': '键 {n} 出现了两次。',
+  'Messages that it holds back are sent first. A rule of the configuration file is only disabled.':
+    '它暂缓的消息会先发送。配置文件中的规则只会被停用。',
+  'only checked': '仅检查',
+  done: '已完成',
+  Keys: '键',
+  'None yet. Without a store, this list begins anew at each start.': '暂无。没有存储时，此列表在每次启动时重新开始。',
 };

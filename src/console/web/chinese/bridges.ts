@@ -136,7 +136,6 @@ export const BRIDGE_WORDS: Readonly<Record<string, string>> = {
   'Remove rule {n}?': '删除规则 {n}？',
   'No rules yet. A rule filters messages, builds new JSON from them and sends it on.':
     '还没有规则。规则过滤消息，生成新的 JSON 并转发。',
-  'Messages that it holds back are sent first.': '它暂存的消息会先发送。',
   'If the rule is in the configuration file, it returns with the next restart.':
     '如果该规则在配置文件中，下次重启后会恢复。',
   'Listening …': '正在监听…',

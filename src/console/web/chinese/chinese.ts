@@ -217,7 +217,6 @@ export const CHINESE: Readonly<Record<string, string>> = {
   'Applies to': '适用对象',
   'if no rule matches': '没有规则匹配时',
   'Changes made in the console and through the API': '通过控制台和 API 所做的更改',
-  'None since the gateway started.': '网关启动以来没有更改。',
   Time: '时间',
   Call: '调用',
   Outcome: '结果',

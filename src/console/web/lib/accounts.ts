@@ -1,16 +1,9 @@
 // MQTT users, groups and roles: conversion to and from name lists in forms. Pure.
 import type { AssignmentJson } from '../../../admin/api/accounts.ts';
+import { readItems } from './lists.ts';
 
 export function namesOf(list: readonly AssignmentJson[] | undefined): string[] {
   return (list ?? []).map((one) => one.rolename ?? one.groupname ?? one.username ?? '');
-}
-
-/** The names in a field, separated by newlines or commas. A name that is `known` may have commas and outer spaces. */
-function readNames(text: string, known: readonly string[]): string[] {
-  const names = text
-    .split('\n')
-    .flatMap((line) => (known.includes(line) ? line : line.split(',').map((name) => name.trim())));
-  return [...new Set(names)].filter((name) => name !== '');
 }
 
 /**
@@ -22,7 +15,7 @@ export function usesOf(
   key: keyof AssignmentJson,
   before: readonly AssignmentJson[] | undefined,
 ): AssignmentJson[] {
-  return readNames(text, namesOf(before)).map(
+  return readItems(text, namesOf(before)).map(
     (name) => (before ?? []).find((one) => one[key] === name) ?? { [key]: name },
   );
 }

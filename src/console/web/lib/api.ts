@@ -28,6 +28,8 @@ export const left = createStore(false);
 export const lacksUser = createStore(false);
 /** Whether the last call reached the gateway. */
 export const reachable = createStore(true);
+/** Counts the calls of this page that may have changed something. */
+export const changes = createStore(0);
 
 export function can(needed: Role): boolean {
   const role = me.get()?.role;
@@ -66,6 +68,7 @@ async function send({ method, target, body }: ApiRequest): Promise<[status: numb
 /** Throws ApiError. */
 export const call: ApiCall = async (id, ...[input]) => {
   const reply = readReply<typeof id>(...(await send(requestFor(id, input))));
+  if (!id.startsWith('GET') && !id.endsWith('/test')) changes.set(changes.get() + 1);
   if (!(reply instanceof ApiError)) return reply;
   if (reply.status === 401 && id !== 'POST /login') lacksUser.set(reply.detail === PHRASES.firstUser);
   if (reply.status === 401 && id !== 'POST /login' && me.get() !== undefined) me.set(null);

@@ -1,5 +1,5 @@
 // The state of a form: its values, the problems shown at its fields, and the props that bind an input to one key.
-import { useState } from 'preact/hooks';
+import { useRef, useState } from 'preact/hooks';
 import type { ApiProblem } from '../../../admin/admin.ts';
 import { ApiError } from '../../../admin/client.ts';
 import { textOf } from './api.ts';
@@ -38,18 +38,29 @@ export function useForm<T>(initial: T, problems?: Problems): Form<T> {
   return bindForm(values, setValues, problems);
 }
 
-/** A request that the user starts: whether it is under way, and how it last ended. */
-export function useAction<Input extends unknown[], T>(work: (...input: Input) => Promise<T>) {
-  const idle = { busy: false, value: null as T | null, error: null as unknown };
+/**
+ * A request that the user starts: whether it is under way, and how it last ended. It runs once at a time.
+ * @param subject what it is about; the outcome is forgotten when that changes
+ */
+export function useAction<Input extends unknown[], T>(work: (...input: Input) => Promise<T>, subject: unknown = null) {
+  const key = JSON.stringify(subject);
+  const idle = { busy: false, value: null as T | null, error: null as unknown, key };
   const [state, setState] = useState(idle);
+  const isRunning = useRef(false);
   const run = (...input: Input): void => {
+    if (isRunning.current) return;
+    isRunning.current = true;
     setState({ ...idle, busy: true });
+    const end = (outcome: Partial<typeof idle>): void => {
+      isRunning.current = false;
+      setState({ ...idle, ...outcome });
+    };
     work(...input).then(
-      (value) => setState({ ...idle, value }),
-      (error: unknown) => setState({ ...idle, error }),
+      (value) => end({ value }),
+      (error: unknown) => end({ error }),
     );
   };
-  return { ...state, run };
+  return { ...(state.key === key ? state : { ...idle, busy: state.busy }), run };
 }
 
 /** The problems to show for a failed request. */

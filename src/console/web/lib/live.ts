@@ -7,7 +7,7 @@ import type { StatsJson } from '../../../admin/event-feed.ts';
 import { Backoff } from '../../../base/backoff.ts';
 import { call, urlOf } from './api.ts';
 import { SampleSeries } from './rates.ts';
-import { createStore } from './store.ts';
+import { createStore, useStore } from './store.ts';
 import { tracksOf } from './tracks.ts';
 import type { BridgeActivity } from './types.ts';
 
@@ -18,12 +18,13 @@ export type StreamState = 'connecting' | 'open' | 'stale' | 'lost';
 const SILENT_MS = 4500;
 type Handlers = Readonly<Record<string, (data: never) => void>>;
 
-/** A stream that reconnects automatically until `stop`. */
+/** A stream that reconnects automatically until `stop`. It then calls the handler `gap`, since it has missed events. */
 export class Stream {
   private readonly path: string;
   private readonly handlers: Handlers;
   private readonly onLink: (link: StreamState) => void;
   private source: EventSource | null = null;
+  private hasOpened = false;
   private retry: ReturnType<typeof setTimeout> | null = null;
   private readonly visible = (): void => {
     if (document.hidden) this.close();
@@ -51,7 +52,11 @@ export class Stream {
     this.onLink('connecting');
     const source = new EventSource(this.path);
     this.source = source;
-    source.onopen = () => this.onLink('open');
+    source.onopen = () => {
+      if (this.hasOpened) this.handlers.gap?.(undefined as never);
+      this.hasOpened = true;
+      this.onLink('open');
+    };
     source.onerror = () => {
       this.onLink('lost');
       // EventSource does not retry after an error response, which a restarting gateway briefly sends.
@@ -97,6 +102,8 @@ const COUNTERS = [
   'denied',
 ];
 
+/** Counts the times that all which the pages have loaded may have changed, as at the end of a trial. */
+export const outdated = createStore(0);
 export const link = createStore<StreamState>('connecting');
 /** Date.now() of the last stats event; 0 = none yet. */
 export const heardAt = createStore(0);
@@ -181,9 +188,16 @@ export class Live {
     else if (now >= this.retryAt) {
       this.stream.stop();
       this.stream = openLive();
+      afterGap();
       this.retryAt = now + this.backoff.next();
     }
   }
+}
+
+/** The gateway may have restarted meanwhile. */
+function afterGap(): void {
+  if (happenings.get()[0]?.event !== 'gap') happened({ event: 'gap', time: Date.now() });
+  outdated.set(outdated.get() + 1);
 }
 
 function openLive(): Stream {
@@ -196,7 +210,7 @@ function openLive(): Stream {
     const silent = heardAt.get() !== 0 && Date.now() - heardAt.get() >= SILENT_MS;
     link.set(silent && state !== 'lost' ? 'stale' : state);
   };
-  const handlers = { ...told, stats: takeStats, bridges: takeBridges };
+  const handlers = { ...told, stats: takeStats, bridges: takeBridges, gap: afterGap };
   return new Stream(urlOf('GET /events', { kinds }), handlers, onLink).start();
 }
 
@@ -206,10 +220,11 @@ export interface Fetched<T> {
   reload(): void;
 }
 
-/** Loads data when `key` changes, every `everyMs` while the tab is visible, and on reload(). */
+/** Loads data when `key` changes, every `everyMs` while the tab is visible, when it is outdated, and on reload(). */
 export function useLoaded<T>(load: () => Promise<T>, key: string, everyMs = 0): Fetched<T> {
   const [state, setState] = useState<{ value: T | null; error: unknown }>({ value: null, error: null });
   const [turn, setTurn] = useState(0);
+  const era = useStore(outdated);
   useEffect(() => {
     let current = true;
     const run = (): void => {
@@ -224,7 +239,7 @@ export function useLoaded<T>(load: () => Promise<T>, key: string, everyMs = 0): 
       current = false;
       if (timer !== null) clearInterval(timer);
     };
-  }, [key, everyMs, turn]);
+  }, [key, everyMs, turn, era]);
   return { ...state, reload: () => setTurn((n) => n + 1) };
 }
 

@@ -3,7 +3,6 @@
 
 import { useState } from 'preact/hooks';
 import type { ClientJson, ClientSortKey, SubscriptionJson } from '../../../admin/api/clients.ts';
-import type { MetaJson } from '../../../admin/api/paging.ts';
 import { call, can } from '../lib/api.ts';
 import { useSettled } from '../lib/delayed.ts';
 import { bytes, count, date, duration } from '../lib/format.ts';
@@ -12,6 +11,7 @@ import { go, place } from '../lib/route.ts';
 import { useStore } from '../lib/store.ts';
 import { t } from '../lib/words.ts';
 import { CopyButton, Identifier } from '../ui/identifier.tsx';
+import { Pager } from '../ui/pager.tsx';
 import {
   Badge,
   Button,
@@ -82,7 +82,12 @@ function sortable(column: SortableColumn, sort: Sort, onSort: (sort: Sort) => vo
       <span aria-hidden="true">{sort === up ? '↑' : sort === down ? '↓' : ''}</span>
     </button>
   );
-  return { ...column, title, sorted: sort === up ? 'ascending' : sort === down ? 'descending' : undefined };
+  return {
+    ...column,
+    title,
+    label: String(column.title),
+    sorted: sort === up ? 'ascending' : sort === down ? 'descending' : undefined,
+  };
 }
 
 function optionsText(s: SubscriptionJson): string {
@@ -96,14 +101,20 @@ function optionsText(s: SubscriptionJson): string {
 }
 
 function Subscriptions({ clientId }: { readonly clientId: string }) {
-  const list = useData('GET /subscriptions', { clientid: clientId, limit: 500 }, EVERY_MS);
+  const [page, setPage] = useState(1);
+  const list = useReply('GET /subscriptions', { clientid: clientId, page, limit: PAGE }, EVERY_MS);
   if (list.value === null) return <Failed error={list.error} />;
   const columns: TableColumn<SubscriptionJson>[] = [
     { title: t('Topic filter'), cell: ({ topic }) => <code>{topic}</code> },
     { title: 'QoS', cell: ({ qos }) => qos },
     { title: t('Options'), look: 'muted', cell: optionsText },
   ];
-  return <Table rows={list.value} columns={columns} empty={t('No subscriptions.')} />;
+  return (
+    <>
+      {(list.value.meta.hasnext || page > 1) && <Pager meta={list.value.meta} onPage={setPage} />}
+      <Table rows={list.value.data} columns={columns} empty={t('No subscriptions.')} />
+    </>
+  );
 }
 
 function expiry(seconds: number): string {
@@ -192,31 +203,6 @@ function Kick({ clientId, onClose, onDone }: { clientId: string; onClose: () => 
 }
 
 type State = '' | 'connected' | 'disconnected';
-
-function Pager({ meta, onPage }: { readonly meta: MetaJson; readonly onPage: (page: number) => void }) {
-  const pages = Math.max(1, Math.ceil(meta.count / meta.limit));
-  const first = meta.count === 0 ? 0 : (meta.page - 1) * meta.limit + 1;
-  return (
-    <nav class="pager" aria-label={t('List pages')}>
-      <span class="muted">
-        {t('{from}–{to} of {n}', {
-          from: first,
-          to: Math.min(meta.count, meta.page * meta.limit),
-          n: count(meta.count),
-        })}
-      </span>
-      <Button disabled={meta.page <= 1} onClick={() => onPage(meta.page - 1)}>
-        {t('Back')}
-      </Button>
-      <span>
-        {meta.page} / {pages}
-      </span>
-      <Button disabled={!meta.hasnext} onClick={() => onPage(meta.page + 1)}>
-        {t('Next')}
-      </Button>
-    </nav>
-  );
-}
 
 export function ClientsPage() {
   const [search, setSearch] = useState('');

@@ -3,21 +3,30 @@
 
 import { useMemo, useState } from 'preact/hooks';
 import type { KeyInfo } from '../../../admin/api/settings.ts';
-import type { ReplyOf } from '../../../admin/client.ts';
 import { call, can } from '../lib/api.ts';
 import { useAction } from '../lib/form.ts';
 import { bytes, duration } from '../lib/format.ts';
 import { kept, useKeeping } from '../lib/keep.ts';
+import { listValue } from '../lib/lists.ts';
 import { useData, useLoaded } from '../lib/live.ts';
+import { node } from '../lib/node.ts';
 import { place } from '../lib/route.ts';
 import { KeyBook, type Setting, settings, unsetSettings } from '../lib/settings.ts';
+import { refuseStale } from '../lib/stale.ts';
+import { useStore } from '../lib/store.ts';
 import { language, t } from '../lib/words.ts';
-import { type ChangeReport, GatewayAlarms, Preview, problemsText } from '../ui/changes.tsx';
+import { Doubts, Preview, problemsText, type SendChange, tellOutcome, useSecondThought } from '../ui/changes.tsx';
+import { Degraded } from '../ui/degraded.tsx';
 import { KeepCheck } from '../ui/keep-check.tsx';
 import { Alert, Button, Check, Empty, Failed, IconButton, Panel, SearchBox } from '../ui/parts.tsx';
+import { useProblemFocus } from '../ui/problem-focus.ts';
 import { tell } from '../ui/toast.tsx';
+import { Unsettled } from '../ui/unsettled.tsx';
 
-type Staged = ReadonlyMap<string, string>;
+/** By the path of each key: what is typed, and the setting as it was when the typing began. */
+type Staged = ReadonlyMap<string, { readonly text: string; readonly seen: Setting }>;
+
+const LOOK_MS = 5000;
 
 function written(value: unknown, info: KeyInfo | null): string {
   if (value === null || value === undefined) return t('not set');
@@ -31,14 +40,35 @@ function editable(value: unknown, info: KeyInfo | null): string {
   if (value === null || value === undefined || info?.secret === true) return '';
   if (typeof value === 'number' && info?.type === 'duration')
     return value % 1000 === 0 ? `${value / 1000}s` : `${value}ms`;
-  return String(value);
+  return Array.isArray(value) ? value.join('\n') : String(value);
 }
 
-/** Only single values can be set, also as a list of one; the rest is changed in the file, bridges on their page. */
+function isList(info: KeyInfo | null): boolean {
+  return info?.type === 'list of text';
+}
+
+/** Only single values and lists of texts can be set; the rest is changed in the file, bridges on their page. */
 function canSet({ path, value, info }: Setting): boolean {
   if (info === null || /[*[]/.test(path)) return false;
-  if (Array.isArray(value)) return info.type === 'list of text' && value.length <= 1;
-  return value === null || typeof value !== 'object';
+  return isList(info) || value === null || typeof value !== 'object';
+}
+
+/** The values to send. An empty secret means that it stays as it is. Throws if nothing is left, or a list is wrong. */
+function valuesOf(staged: Staged): Record<string, string> {
+  const values = [...staged].flatMap(
+    ([
+      path,
+      {
+        text,
+        seen: { info, value },
+      },
+    ]) => {
+      if (info?.secret === true && text === '') return [];
+      return [[path, isList(info) ? listValue(text, Array.isArray(value) ? value : []) : text]];
+    },
+  );
+  if (values.length === 0) throw new Error(t('Nothing would change.'));
+  return Object.fromEntries(values);
 }
 
 /** Too much for one line. */
@@ -59,12 +89,15 @@ function Row({ setting, staged, onStage }: RowProps) {
     onStage(editable(value, info));
     setEditing(true);
   };
+  const onInput = (event: Event): void => onStage((event.currentTarget as HTMLInputElement).value);
+  const input = { class: 'mono', 'aria-label': path, value: staged, autofocus: editing, spellcheck: false, onInput };
   return (
     <li class={`setting${differs ? ' differs' : ''}${staged === undefined ? '' : ' staged'}`}>
       <div class="setting-head">
         <code class="setting-key">{path}</code>
         {differs && <span class="mini">{t('set')}</span>}
         {info?.restart === true && <span class="mini warn">{t('requires a restart')}</span>}
+        {(differs || value !== null) && <Unsettled path={path.split('.')} />}
         <span class="spring" />
         {staged === undefined ? (
           <>
@@ -75,14 +108,13 @@ function Row({ setting, staged, onStage }: RowProps) {
           </>
         ) : (
           <>
-            <input
-              class="mono"
-              aria-label={path}
-              value={staged}
-              autofocus={editing}
-              spellcheck={false}
-              onInput={(event) => onStage(event.currentTarget.value)}
-            />
+            {isList(info) ? (
+              <textarea {...input} rows={3} placeholder={t('one on each line; empty = none')} />
+            ) : info?.secret === true ? (
+              <input {...input} type="password" autocomplete="new-password" placeholder={t('empty = unchanged')} />
+            ) : (
+              <input {...input} />
+            )}
             <IconButton icon="close" label={t('Undo the change of {n}', { n: path })} onClick={() => onStage(null)} />
           </>
         )}
@@ -107,38 +139,41 @@ function confirmWithin(probation: boolean): string | undefined {
   return probation ? '2m' : undefined;
 }
 
-/** Shows what has not taken effect, or `done` if everything has. */
-function tellApplied({ data }: ReplyOf<'POST /reload'>, done: string): void {
-  const { failed = [], need_restart: pending = [], unsaved } = data ?? {};
-  if (unsaved !== undefined) tell(unsaved, true);
-  if (failed.length > 0) tell(t('Could not be applied: {n}', { n: failed.join(', ') }), true);
-  if (pending.length > 0) tell(t('Requires a restart: {n}', { n: pending.join(', ') }), true);
-  if (failed.length + pending.length === 0 && unsaved === undefined) tell(done);
-}
-
 interface StagedProps {
   readonly staged: Staged;
   readonly probation: boolean;
+  /** Throws if somebody has changed one of these keys meanwhile. */
+  readonly checkFresh: () => Promise<void>;
   readonly onDone: () => void;
   readonly onDrop: () => void;
 }
 
-function StagedBar({ staged, probation, onDone, onDrop }: StagedProps) {
+function StagedBar({ staged, probation, checkFresh, onDone, onDrop }: StagedProps) {
   const keep = useKeeping() === true;
+  const subject = [...staged].map(([path, { text }]) => [path, text]);
+  const { doubts, change } = useSecondThought(subject);
+  const post: SendChange = (query) =>
+    call('POST /config', {
+      ...query,
+      keep: kept(),
+      confirm_within: confirmWithin(probation),
+      body: { values: valuesOf(staged) },
+    });
   const {
     value: valid,
     error,
     run: send,
-  } = useAction(async (check: boolean) => {
-    const query = check ? {} : { keep: kept(), confirm_within: confirmWithin(probation) };
-    const reply = await call('POST /config', { ...query, body: { values: Object.fromEntries(staged), check } });
-    if (check) return reply;
-    tellApplied(reply, keep ? t('Applied and saved.') : t('Applied until the next restart.'));
+  } = useAction(async (isCheck: boolean) => {
+    await checkFresh();
+    if (isCheck) return (await post({ dry_run: true })).data ?? {};
+    const report = await change(post);
+    if (report === null) return null;
+    tellOutcome(report, keep ? t('Applied and saved.') : t('Applied until the next restart.'));
     onDone();
     return null;
-  });
+  }, subject);
   return (
-    <section class="panel staged-bar" aria-label={t('Changes')}>
+    <section class="panel staged-bar" aria-label={t('Changes')} ref={useProblemFocus(error)}>
       <div class="line">
         <b>{t('{n} changes', { n: staged.size })}</b>
         {!keep && <span class="muted">{t('They last until the next restart.')}</span>}
@@ -147,7 +182,7 @@ function StagedBar({ staged, probation, onDone, onDrop }: StagedProps) {
         <Button onClick={onDrop}>{t('Discard')}</Button>
         <Button onClick={() => send(true)}>{t('Validate')}</Button>
         <Button kind="primary" onClick={() => send(false)}>
-          {t('Apply')}
+          {doubts === null ? t('Apply') : t('Apply anyway')}
         </Button>
       </div>
       {error !== null && <Alert>{problemsText(error)}</Alert>}
@@ -156,7 +191,7 @@ function StagedBar({ staged, probation, onDone, onDrop }: StagedProps) {
           {t('These values are valid.')}
         </p>
       )}
-      {valid?.data !== undefined && <Preview report={valid.data} />}
+      {valid === null ? <Doubts report={doubts} /> : <Preview report={valid} />}
     </section>
   );
 }
@@ -177,54 +212,64 @@ function typeWords(type: string): string {
 
 function reloadFile(probation: boolean): Promise<void> {
   return call('POST /reload', { confirm_within: confirmWithin(probation) }).then(
-    (reply) => tellApplied(reply, t('Configuration file reloaded.')),
+    ({ data = {} }) => tellOutcome(data, t('Configuration file reloaded.')),
     (error: unknown) => tell(problemsText(error), true),
   );
 }
 
 export function ConfigurationPage() {
-  const config = useData('GET /config', {});
+  const config = useData('GET /config', {}, LOOK_MS);
   const keys = useLoaded(loadKeys, 'keys');
   // A link may name a key, which may well have its default value.
   const [search, setSearch] = useState(place.get().rest);
   const [only, setOnly] = useState(search === '');
   const [staged, setStaged] = useState<Staged>(new Map());
   const [probation, setProbation] = useState(false);
-  const [preview, setPreview] = useState<ChangeReport | null>(null);
-  const all = useMemo(() => {
-    if (config.value === null || keys.value === null) return [];
+  const settingsOf = (tree: typeof config.value): Setting[] => {
+    if (tree === null || keys.value === null) return [];
     const book = new KeyBook(keys.value);
-    const present = settings(config.value, book);
+    const present = settings(tree, book);
     return [...present, ...unsetSettings(present, book)];
-  }, [config.value, keys.value]);
-  const previewFile = (): void =>
-    void call('POST /reload', { dry_run: true }).then(
-      ({ data }) => setPreview(data ?? {}),
-      (error: unknown) => tell(problemsText(error), true),
-    );
-  const reload = (): void => {
-    setPreview(null);
-    void reloadFile(probation).then(config.reload);
   };
+  const all = useMemo(() => settingsOf(config.value), [config.value, keys.value]);
+  const checkFresh = (): Promise<void> => {
+    const valuesIn = (now: readonly Setting[]) =>
+      [...staged.keys()].map((key) => now.find(({ path }) => path === key)?.value);
+    const current = call('GET /config').then(({ data }) => valuesIn(settingsOf(data)));
+    return refuseStale(
+      [...staged.values()].map(({ seen }) => seen.value),
+      current,
+    );
+  };
+  const preview = useAction(async () => {
+    const asked =
+      staged.size === 0
+        ? call('POST /reload', { dry_run: true })
+        : call('POST /config', { dry_run: true, keep: kept(), body: { values: valuesOf(staged) } });
+    return (await asked).data ?? {};
+  }, [[...staged.values()].map(({ text }) => text), config.value]);
+  const reload = (): void => void reloadFile(probation).then(config.reload);
+  const { on_trial: onTrial = [], not_kept: notKept = [] } = useStore(node) ?? {};
+  const unsettled = [...onTrial, ...notKept].map((key) => key.join('.'));
   const part = search.toLowerCase();
   const found = all.filter(
     ({ path, info, differs }) =>
-      (part !== '' || differs || staged.has(path) || (!only && !/[*[]/.test(path))) &&
+      (part !== '' || differs || staged.has(path) || unsettled.includes(path) || (!only && !/[*[]/.test(path))) &&
       (path.toLowerCase().includes(part) || (info?.text.toLowerCase().includes(part) ?? false)),
   );
   const sections = [...new Set(found.map(({ section }) => section))];
-  const stage = (path: string, value: string | null): void => {
+  const stage = (setting: Setting, text: string | null): void => {
     const next = new Map(staged);
-    if (value === null) next.delete(path);
-    else next.set(path, value);
+    if (text === null) next.delete(setting.path);
+    else next.set(setting.path, { text, seen: staged.get(setting.path)?.seen ?? setting });
     setStaged(next);
   };
   const row = (setting: Setting) => (
     <Row
       key={setting.path}
       setting={setting}
-      staged={staged.get(setting.path)}
-      onStage={(value) => stage(setting.path, value)}
+      staged={staged.get(setting.path)?.text}
+      onStage={(text) => stage(setting, text)}
     />
   );
   return (
@@ -236,24 +281,26 @@ export function ConfigurationPage() {
         {can('admin') && (
           <div class="line">
             <Check label={t('Revert unless confirmed in 2 minutes')} value={probation} onValue={setProbation} />
-            <Button onClick={previewFile}>{t('Preview')}</Button>
+            <Button onClick={preview.run}>{t('Preview')}</Button>
             <Button icon="refresh" onClick={reload}>
               {t('Reload the file')}
             </Button>
           </div>
         )}
       </div>
-      <GatewayAlarms onReverted={config.reload} />
-      {preview !== null && (
-        <Panel title={t('If the file were reloaded now')}>
-          <Preview report={preview} />
+      <Degraded />
+      {preview.value !== null && (
+        <Panel title={staged.size === 0 ? t('If the file were reloaded now') : t('If these changes were applied')}>
+          <Preview report={preview.value} />
         </Panel>
       )}
+      {preview.error !== null && <Alert>{problemsText(preview.error)}</Alert>}
       <Failed error={config.error ?? keys.error} />
       {staged.size > 0 && (
         <StagedBar
           staged={staged}
           probation={probation}
+          checkFresh={checkFresh}
           onDrop={() => setStaged(new Map())}
           onDone={() => {
             setStaged(new Map());

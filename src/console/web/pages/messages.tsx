@@ -9,7 +9,19 @@ import { bytes, clock, count, short } from '../lib/format.ts';
 import { Stream, type StreamState } from '../lib/live.ts';
 import { isTopicFilter } from '../lib/topic-filter.ts';
 import { t } from '../lib/words.ts';
-import { ActionForm, Badge, Button, Check, Empty, Facts, IconButton, Panel, Scroll, TextField } from '../ui/parts.tsx';
+import {
+  ActionForm,
+  Button,
+  Check,
+  Empty,
+  Facts,
+  Gap,
+  IconButton,
+  Panel,
+  Scroll,
+  StreamBadge,
+  TextField,
+} from '../ui/parts.tsx';
 import { Payload } from '../ui/payload.tsx';
 import { Publish } from './publish.tsx';
 
@@ -41,6 +53,16 @@ interface Shown extends LiveMessage {
   readonly id: number;
 }
 
+/** A place where messages are missing; `missed` is absent if nobody has counted them. */
+interface Missing {
+  readonly id: number;
+  readonly missed?: number;
+}
+
+type Entry = Shown | Missing;
+
+const isMessage = (entry: Entry): entry is Shown => 'topic' in entry;
+
 /** Buffers streamed messages and renders them periodically. */
 function useMessages(
   filters: readonly string[],
@@ -48,30 +70,43 @@ function useMessages(
   paused: boolean,
   still: { readonly current: boolean },
 ) {
-  const [list, setList] = useState<readonly Shown[]>([]);
+  const [list, setList] = useState<readonly Entry[]>([]);
   const [skipped, setSkipped] = useState(0);
   const [link, setLink] = useState<StreamState>('connecting');
-  const waiting = useRef<Shown[]>([]);
+  const waiting = useRef<Entry[]>([]);
+  /** The messages that were left out since the last entry. */
+  const missed = useRef(0);
   const next = useRef(0);
   const halted = useRef(paused);
   halted.current = paused;
   const key = JSON.stringify([filters, retained]);
   useEffect(() => {
     if (filters.length === 0) return;
+    const markMissed = (): void => {
+      if (missed.current > 0 && !halted.current) waiting.current.push({ id: next.current++, missed: missed.current });
+      if (!halted.current) missed.current = 0;
+    };
+    const add = (entry: Partial<LiveMessage>): void => {
+      markMissed();
+      waiting.current.push({ ...entry, id: next.current++ });
+      if (waiting.current.length > KEPT) waiting.current.shift();
+    };
     const stream = new Stream(
       urlOf('GET /mqtt/messages', { ...askedFor(filters), retained }),
       {
-        message: (message: LiveMessage) => {
-          if (!halted.current) waiting.current.push({ ...message, id: next.current++ });
-          if (waiting.current.length > KEPT) waiting.current.shift();
+        message: (message: LiveMessage) => (halted.current ? missed.current++ : add(message)),
+        skipped: (told: { count: number }) => {
+          missed.current += told.count;
+          setSkipped((n) => n + told.count);
         },
-        skipped: (told: { count: number }) => setSkipped((n) => n + told.count),
+        gap: () => add({}),
       },
       setLink,
     ).start();
     const timer = setInterval(() => {
       // A moving list is hard to click, so defer updates while the pointer is over it.
-      if (still.current) return;
+      if (still.current || halted.current) return;
+      markMissed();
       const fresh = waiting.current.splice(0).reverse();
       if (fresh.length > 0) setList((old) => [...fresh, ...old].slice(0, KEPT));
     }, DRAW_MS);
@@ -82,6 +117,7 @@ function useMessages(
   }, [key]);
   const clear = (): void => {
     waiting.current = [];
+    missed.current = 0;
     setList([]);
     setSkipped(0);
   };
@@ -102,8 +138,11 @@ const COLUMNS: readonly (keyof LiveMessage)[] = [
 ];
 
 /** Downloads the page's messages, oldest first. */
-function save(list: readonly Shown[], format: 'jsonl' | 'csv'): void {
-  const rows = [...list].reverse().map(({ id: _, ...message }) => message as LiveMessage);
+function save(list: readonly Entry[], format: 'jsonl' | 'csv'): void {
+  const rows = list
+    .filter(isMessage)
+    .reverse()
+    .map(({ id: _, ...message }) => message as LiveMessage);
   const text =
     format === 'jsonl'
       ? rows.map((row) => `${JSON.stringify(row)}\n`).join('')
@@ -157,7 +196,7 @@ function MessageRow({
   );
 }
 
-function MessageList({ list, still }: { readonly list: readonly Shown[]; readonly still: { current: boolean } }) {
+function MessageList({ list, still }: { readonly list: readonly Entry[]; readonly still: { current: boolean } }) {
   const [chosen, setChosen] = useState<Shown | null>(null);
   return (
     <Scroll look="live-list" label={t('Messages')}>
@@ -171,14 +210,18 @@ function MessageList({ list, still }: { readonly list: readonly Shown[]; readonl
           still.current = false;
         }}
       >
-        {list.map((message) => (
-          <MessageRow
-            key={message.id}
-            message={message}
-            open={chosen?.id === message.id}
-            onToggle={() => setChosen(chosen?.id === message.id ? null : message)}
-          />
-        ))}
+        {list.map((message) =>
+          !isMessage(message) ? (
+            <Gap key={message.id} missed={message.missed} />
+          ) : (
+            <MessageRow
+              key={message.id}
+              message={message}
+              open={chosen?.id === message.id}
+              onToggle={() => setChosen(chosen?.id === message.id ? null : message)}
+            />
+          ),
+        )}
       </ul>
     </Scroll>
   );
@@ -221,17 +264,13 @@ function Live() {
     setProblem(why);
     if (why === null && !filters.includes(wanted)) setFilters([...filters, wanted]);
   };
-  const tone = link === 'open' ? 'good' : link === 'lost' ? 'bad' : 'calm';
   return (
     <Panel
       title={t('Live')}
       tools={
         filters.length > 0 && (
           <>
-            <Badge
-              state={tone}
-              text={link === 'open' ? t('Live') : link === 'lost' ? t('Disconnected') : t('Connecting')}
-            />
+            <StreamBadge link={link} isPaused={paused} />
             <IconButton
               icon={paused ? 'play' : 'pause'}
               label={paused ? t('Resume') : t('Pause')}

@@ -7,14 +7,15 @@ import type { StatsJson } from '../../../admin/event-feed.ts';
 import { bytes, clock, count, duration, percent } from '../lib/format.ts';
 import { type History, linesOf, loadHistory, loadMarks, RANGES, type Range, refreshMs } from '../lib/history.ts';
 import { bridges, type Happening, happenings, series, stats, useData, useLoaded } from '../lib/live.ts';
+import { node } from '../lib/node.ts';
 import { hrefOf } from '../lib/route.ts';
 import { useStore } from '../lib/store.ts';
 import { directionOf, shownState } from '../lib/tracks.ts';
 import { answerText, t } from '../lib/words.ts';
-import { GatewayAlarms } from '../ui/changes.tsx';
 import { BYTE_STEPS, Chart, type ChartLine } from '../ui/chart.tsx';
+import { Degraded } from '../ui/degraded.tsx';
 import { Histogram } from '../ui/histogram.tsx';
-import { Badge, Choice, Empty, Failed, Panel } from '../ui/parts.tsx';
+import { Badge, Choice, Empty, Failed, Gap, Panel } from '../ui/parts.tsx';
 import { Certificates } from './security/certificates.tsx';
 
 interface TileProps {
@@ -224,13 +225,17 @@ function Happenings() {
   if (list.length === 0) return <Empty>{t('No events since this page was opened.')}</Empty>;
   return (
     <ol class="plain happenings">
-      {list.map((event, i) => (
-        <li key={`${event.time}-${list.length - i}`}>
-          <time>{clock(event.time)}</time>
-          <Badge state={event.event} />
-          <span class="happening-text">{wordsOf(event)}</span>
-        </li>
-      ))}
+      {list.map((event, i) =>
+        event.event === 'gap' ? (
+          <Gap key={event.time} />
+        ) : (
+          <li key={`${event.time}-${list.length - i}`}>
+            <time>{clock(event.time)}</time>
+            <Badge state={event.event} />
+            <span class="happening-text">{wordsOf(event)}</span>
+          </li>
+        ),
+      )}
     </ol>
   );
 }
@@ -270,13 +275,28 @@ function DeadLetters({ queues }: { readonly queues: NonNullable<NodeJson['dead_l
   );
 }
 
-/** A reload can change the warnings. */
-const NODE_MS = 10_000;
+const RULES_MS = 5000;
+
+function SilentSensors() {
+  const rules = useData('GET /rules', {}, RULES_MS).value?.filter(({ silent = 0 }) => silent > 0) ?? [];
+  if (rules.length === 0) return null;
+  return (
+    <ul class="plain alarms" aria-label={t('Silent topics')}>
+      {rules.map(({ name, silent = 0, watched = 0 }) => (
+        <li key={name}>
+          <Badge state="warn" text={t('silent')} />
+          <span>
+            <a href={hrefOf('rules')}>{name}</a> {count(silent)} {t('silent of {n}', { n: count(watched) })}
+          </span>
+        </li>
+      ))}
+    </ul>
+  );
+}
 
 export function OverviewPage() {
   const now = useStore(stats);
-  const node = useData('GET /nodes', {}, NODE_MS);
-  const about = node.value?.[0];
+  const about = useStore(node) ?? undefined;
   return (
     <>
       <p class="subtitle">
@@ -287,7 +307,8 @@ export function OverviewPage() {
         )}
         {now !== null && ` · ${t('up {n}', { n: duration(now.uptime_ms) })}`}
       </p>
-      <GatewayAlarms />
+      <Degraded />
+      <SilentSensors />
       <AccessWarnings warnings={about?.access_warnings ?? []} />
       <DeadLetters queues={about?.dead_letters ?? []} />
       <Certificates />

@@ -7,7 +7,9 @@ import { call, can, urlOf } from '../lib/api.ts';
 import { usePages, useSettled } from '../lib/delayed.ts';
 import { literalOptions } from '../lib/form.ts';
 import { bytes, count, date, duration, rounded, short } from '../lib/format.ts';
+import { listValue } from '../lib/lists.ts';
 import { useData } from '../lib/live.ts';
+import { hrefOf } from '../lib/route.ts';
 import { t } from '../lib/words.ts';
 import { SwitchOn } from '../ui/changes.tsx';
 import { Chart } from '../ui/chart.tsx';
@@ -20,7 +22,8 @@ type Since = (typeof SINCE)[number];
 const STATUS_MS = 5000;
 const PAGE = 50;
 const POINTS = 200;
-const COLOURS = ['one', 'two', 'three'];
+/** One for each topic that the gateway gives. */
+const COLOURS = ['one', 'two', 'three', 'four', 'five', 'six', 'seven', 'eight', 'nine', 'ten'];
 
 function StatusFacts({ now }: { readonly now: RecordingJson }) {
   const limit = now.max_size === 0 ? t('no limit') : bytes(now.max_size);
@@ -41,18 +44,22 @@ function StatusFacts({ now }: { readonly now: RecordingJson }) {
   );
 }
 
-export function Messages({ wanted }: { readonly wanted: RecordingQuery }) {
+/** @param total how many messages the recording has. A list that is being read does not follow it by itself. */
+export function Messages({ wanted, total }: { readonly wanted: RecordingQuery; readonly total?: number | null }) {
+  const [seen, setSeen] = useState(total);
   const [open, setOpen] = useState<number | null>(null);
   const asked = useSettled(wanted);
   const load = (after?: string) => call('GET /recording/messages', { ...asked, limit: PAGE, after });
-  const key = JSON.stringify(asked);
+  const key = JSON.stringify([asked, seen]);
   const { rows: loaded, error, more } = usePages(load, key);
   const rows = loaded ?? [];
   useEffect(() => setOpen(null), [key]);
+  useEffect(() => void (rows.length === 0 && setSeen(total)), [total]);
   return (
     <>
       <Failed error={error} />
-      {rows.length === 0 && error === null && <Empty>{t('No messages in this period.')}</Empty>}
+      {rows.length > 0 && seen !== total && <Button onClick={() => setSeen(total)}>{t('Newer messages')}</Button>}
+      {loaded?.length === 0 && error === null && <Empty>{t('No messages in this period.')}</Empty>}
       <ol class="plain recorded">
         {rows.map((row, i) => (
           <li key={`${row.time}/${i}`}>
@@ -91,7 +98,7 @@ export function Messages({ wanted }: { readonly wanted: RecordingQuery }) {
 /** Plots the first topics of a filter in one chart, each point at its own time. */
 export function Series({ wanted, field }: { readonly wanted: RecordingQuery; readonly field: string }) {
   const lines = useData('GET /recording/series', { ...wanted, field, points: POINTS });
-  const found = (lines.value ?? []).filter(({ points }) => points.length > 0).slice(0, COLOURS.length);
+  const found = (lines.value ?? []).filter(({ points }) => points.length > 0);
   if (found.length === 0)
     return lines.value === null ? <Failed error={lines.error} /> : <Empty>{t('No numbers found.')}</Empty>;
   const times = [...new Set(found.flatMap(({ points }) => points.map(({ time }) => time)))].sort((a, b) => a - b);
@@ -110,6 +117,9 @@ export function Series({ wanted, field }: { readonly wanted: RecordingQuery; rea
         height={200}
         spans
       />
+      {lines.value?.length === COLOURS.length && (
+        <p class="warn-text">{t('A chart has at most ten topics. Narrow the filter to see others.')}</p>
+      )}
       {found.some(({ cut }) => cut) && <p class="warn-text">{t('The chart does not show all messages.')}</p>}
     </>
   );
@@ -119,10 +129,10 @@ export function Series({ wanted, field }: { readonly wanted: RecordingQuery; rea
 function Nothing({ hasFile, onDone }: { readonly hasFile: boolean; readonly onDone: () => void }) {
   const [filter, setFilter] = useState('#');
   const [file, setFile] = useState('tidegate-archive.db');
-  const values = { 'record.topics': filter, ...(hasFile ? {} : { 'record.path': file }) };
+  const values = () => ({ 'record.topics': listValue(filter), ...(hasFile ? {} : { 'record.path': file }) });
   return (
     <Panel title={t('Nothing is recorded')}>
-      <SwitchOn label={t('Start recording')} values={values} onDone={onDone}>
+      <SwitchOn label={t('Start recording')} values={values} subject={[filter, file]} onDone={onDone}>
         <TextField label={t('Topics to record')} value={filter} onValue={setFilter} mono />
         {!hasFile && <TextField label={t('File of the recording')} value={file} onValue={setFile} mono />}
       </SwitchOn>
@@ -135,7 +145,7 @@ export function RecordingPage() {
   const [topic, setTopic] = useState('#');
   const [since, setSince] = useState<Since>('1h');
   const [field, setField] = useState('');
-  const [drawn, setDrawn] = useState<string | null>(null);
+  const [drawn, setDrawn] = useState<{ readonly field: string; readonly turn: number } | null>(null);
   if (status.error instanceof ApiError && status.error.status === 404)
     return <Nothing hasFile={false} onDone={status.reload} />;
   const now = status.value;
@@ -145,7 +155,13 @@ export function RecordingPage() {
   return (
     <>
       {now.topics.length === 0 && <Nothing hasFile onDone={status.reload} />}
-      <Panel title={t('Recording')}>
+      <Panel
+        title={t('Recording')}
+        tools={
+          can('admin') &&
+          now.topics.length > 0 && <a href={hrefOf('configuration', 'record.topics')}>{t('Change or stop')}</a>
+        }
+      >
         <StatusFacts now={now} />
       </Panel>
       {!can('operator') ? (
@@ -166,12 +182,12 @@ export function RecordingPage() {
                 onValue={setField}
                 mono
               />
-              <Button onClick={() => setDrawn(field)}>{t('Draw')}</Button>
+              <Button onClick={() => setDrawn({ field, turn: (drawn?.turn ?? 0) + 1 })}>{t('Draw')}</Button>
             </div>
-            {drawn !== null && <Series wanted={wanted} field={drawn} />}
+            {drawn !== null && <Series key={drawn.turn} wanted={wanted} field={drawn.field} />}
           </Panel>
           <Panel title={t('Recorded messages')}>
-            <Messages wanted={wanted} />
+            <Messages wanted={wanted} total={now.messages} />
           </Panel>
           <Replays wanted={wanted} />
         </>

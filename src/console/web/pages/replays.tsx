@@ -38,8 +38,9 @@ export function Replays({ wanted }: { readonly wanted: RecordingQuery }) {
   const list = useData('GET /recording/replays', {}, LOOK_MS);
   const [prefix, setPrefix] = useState('replay/');
   const [speed, setSpeed] = useState<Speed>('1');
-  const { error, run } = useAction((request: Promise<unknown>) => request.finally(list.reload));
-  const start = (): void => run(call('POST /recording/replays', { body: { ...wanted, prefix, speed: Number(speed) } }));
+  const { error, run } = useAction((request: () => Promise<unknown>) => request().finally(list.reload));
+  const start = (): void =>
+    run(() => call('POST /recording/replays', { body: { ...wanted, prefix, speed: Number(speed) } }));
   const shown = [...(list.value ?? [])].reverse();
   return (
     <Panel title={t('Publish again')}>
@@ -70,7 +71,7 @@ export function Replays({ wanted }: { readonly wanted: RecordingQuery }) {
             <ReplayRow
               key={one.id}
               one={one}
-              onStop={() => run(call('DELETE /recording/replays/{id}', { id: String(one.id) }))}
+              onStop={() => run(() => call('DELETE /recording/replays/{id}', { id: String(one.id) }))}
             />
           ))}
         </ul>

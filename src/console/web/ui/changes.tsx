@@ -1,5 +1,5 @@
-// What the pages share about changes of the configuration: the preview of one, a button that switches a feature on,
-// and the alarms for what is degraded or waits for a confirmation.
+// What the pages share about changes of the configuration: the preview of one, the second thought before one
+// that does harm, and a button that switches a feature on.
 
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
@@ -7,18 +7,14 @@ import type { ReloadReportJson } from '../../../admin/api/configuration.ts';
 import { ApiError } from '../../../admin/client.ts';
 import { call, can, textOf } from '../lib/api.ts';
 import { useAction } from '../lib/form.ts';
-import { duration } from '../lib/format.ts';
 import { kept } from '../lib/keep.ts';
-import { useData } from '../lib/live.ts';
-import { hrefOf } from '../lib/route.ts';
 import { answerText, t } from '../lib/words.ts';
 import { KeepCheck } from './keep-check.tsx';
-import { Alert, Badge, Button, Facts } from './parts.tsx';
-import { attempt, tell } from './toast.tsx';
+import { Alert, Button, Facts } from './parts.tsx';
+import { tell } from './toast.tsx';
 
 export type ChangeReport = Partial<ReloadReportJson>;
 
-const LOOK_MS = 2000;
 const NAMED_CLIENTS = 20;
 
 /** Every problem of a refused change, one on each line. */
@@ -27,10 +23,10 @@ export function problemsText(error: unknown): string {
   return listed.length > 0 ? listed.map(answerText).join('\n') : textOf(error);
 }
 
-function CutList({ cuts }: { readonly cuts: NonNullable<ChangeReport['cuts']> }) {
+function Lines({ lines }: { readonly lines: readonly string[] }) {
   return (
     <ul class="plain">
-      {cuts.map(({ text }) => (
+      {lines.map((text) => (
         <li key={text}>{answerText(text)}</li>
       ))}
     </ul>
@@ -39,47 +35,91 @@ function CutList({ cuts }: { readonly cuts: NonNullable<ChangeReport['cuts']> })
 
 /** What a change would do. */
 export function Preview({ report }: { readonly report: ChangeReport }) {
-  const { changed, restarts, need_restart: pending, disconnects = [], clients_dropped: count = 0 } = report;
-  const { differences = [], cuts = [] } = report;
-  const list = (names: readonly string[] = []): string => (names.length > 0 ? names.join(', ') : '–');
+  const { changed = [], restarts = [], need_restart: pending = [], disconnects = [] } = report;
+  const { differences = [], cuts = [], new_warnings: warnings = [], clients_dropped: count = 0 } = report;
   const clients = disconnects.slice(0, NAMED_CLIENTS).map(({ client_id }) => client_id);
+  const rows: (readonly [string, readonly string[]])[] = [
+    [t('Warnings'), warnings],
+    [t('Would disconnect'), count > clients.length ? [...clients, `… (${count})`] : clients],
+    [t('Would cut'), cuts.map(({ text }) => text)],
+    [t('Would change'), changed],
+    ...differences.map(({ key, before, after }) => [key, [`${before ?? '–'} → ${after ?? '–'}`]] as const),
+    [t('Would restart'), restarts],
+    [t('Waits for a restart'), pending],
+  ];
+  const filled = rows.filter(([, lines]) => lines.length > 0);
+  if (filled.length === 0) return <p>{t('Nothing would change.')}</p>;
   return (
-    <Facts
-      rows={[
-        [t('Would change'), list(changed)],
-        ...differences.map(({ key, before, after }): [string, string] => [key, `${before ?? '–'} → ${after ?? '–'}`]),
-        [t('Would restart'), list(restarts)],
-        [t('Would disconnect'), count > clients.length ? `${list(clients)} … (${count})` : list(clients)],
-        [t('Would cut'), cuts.length === 0 ? '–' : <CutList key="cuts" cuts={cuts} />],
-        [t('Waits for a restart'), list(pending)],
-      ]}
-    />
+    <div class="preview">
+      <Facts rows={filled.map(([name, lines]) => [name, <Lines key={name} lines={lines} />])} />
+    </div>
   );
+}
+
+/** Sends a change, or its dry run. */
+export type SendChange = (query: { dry_run?: true }) => Promise<{ readonly data?: ChangeReport }>;
+
+/**
+ * Makes a change after its dry run. If that warns, disconnects clients or cuts traffic, the first attempt only gives
+ * the `doubts`, and resolves to null.
+ * @param subject what is changed; after an edit of that, the doubts are asked for anew
+ */
+export function useSecondThought(subject: unknown) {
+  const asked = JSON.stringify(subject);
+  const [shown, setShown] = useState<{ readonly asked: string; readonly report: ChangeReport } | null>(null);
+  const doubts = shown?.asked === asked ? shown.report : null;
+  const change = async (send: SendChange): Promise<ChangeReport | null> => {
+    const { data: report = {} } = await send({ dry_run: true });
+    const { new_warnings: warnings = [], cuts = [], clients_dropped: dropped = 0 } = report;
+    if (doubts !== null || warnings.length + cuts.length + dropped === 0) return (await send({})).data ?? {};
+    setShown({ asked, report });
+    return null;
+  };
+  return { doubts, change };
+}
+
+/** Why a change waits for a second click. */
+export function Doubts({ report }: { readonly report: ChangeReport | null }) {
+  if (report === null) return null;
+  return (
+    <div class="doubts" role="alert">
+      <b class="warn-text">{t('Nothing is changed yet. Is this what you want?')}</b>
+      <Preview report={report} />
+    </div>
+  );
+}
+
+/** Shows what has not taken effect, or else `done`. */
+export function tellOutcome(report: ChangeReport, done: string): void {
+  const { failed = [], need_restart: pending = [], unsaved, confirm_in_ms: leftMs } = report;
+  if (unsaved !== undefined) tell(unsaved, true);
+  if (failed.length > 0) tell(t('Could not be applied: {n}', { n: failed.join(', ') }), true);
+  if (pending.length > 0) tell(t('Requires a restart: {n}', { n: pending.join(', ') }), true);
+  if (failed.length + pending.length > 0 || unsaved !== undefined) return;
+  tell(leftMs === undefined ? done : t('On trial: it is taken back unless you confirm it.'));
 }
 
 interface SwitchOnProps {
   readonly label: string;
-  readonly values: Readonly<Record<string, string | boolean>>;
+  /** It may throw, if the inputs are wrong. */
+  readonly values: () => Readonly<Record<string, string | boolean>>;
+  /** What the user has typed. */
+  readonly subject?: unknown;
   readonly onDone: () => void;
   /** Inputs for the values. */
   readonly children?: ComponentChildren;
 }
 
-/** Sets keys. If that would disconnect clients or cut traffic, it shows that and waits for a second click. */
-export function SwitchOn({ label, values, onDone, children }: SwitchOnProps) {
-  const asked = JSON.stringify(values);
-  const [shown, setShown] = useState<{ readonly asked: string; readonly report: ChangeReport } | null>(null);
-  const warned = shown?.asked === asked ? shown.report : null;
-  const post = async (query: { dry_run?: true; keep?: true }): Promise<ChangeReport> =>
-    (await call('POST /config', { ...query, body: { values } })).data ?? {};
+export function SwitchOn({ label, values, subject = null, onDone, children }: SwitchOnProps) {
+  const { doubts, change } = useSecondThought(subject);
   const { error, run } = useAction(async () => {
-    const report = await post({ dry_run: true });
-    if (warned === null && (report.clients_dropped ?? 0) + (report.cuts?.length ?? 0) > 0)
-      return setShown({ asked, report });
-    const { need_restart: pending = [] } = await post({ keep: kept() });
-    if (pending.length > 0) tell(t('Requires a restart: {n}', { n: pending.join(', ') }), true);
+    const report = await change((query) =>
+      call('POST /config', { ...query, keep: kept(), body: { values: values() } }),
+    );
+    if (report === null) return;
+    tellOutcome(report, t('Saved.'));
     onDone();
-  });
+  }, subject);
   if (!can('admin')) return <p class="muted">{t('An admin can switch this on.')}</p>;
   return (
     <>
@@ -87,57 +127,11 @@ export function SwitchOn({ label, values, onDone, children }: SwitchOnProps) {
         {children}
         <KeepCheck />
         <Button kind="primary" onClick={run}>
-          {warned === null ? label : t('Apply anyway')}
+          {doubts === null ? label : t('Apply anyway')}
         </Button>
       </div>
-      {warned !== null && <Preview report={warned} />}
+      <Doubts report={doubts} />
       {error !== null && <Alert>{problemsText(error)}</Alert>}
     </>
-  );
-}
-
-/** Renders nothing while all is well. `onReverted` is called when changes have been taken back from here. */
-export function GatewayAlarms({ onReverted }: { readonly onReverted?: () => void }) {
-  const nodes = useData('GET /nodes', {}, LOOK_MS);
-  const { degraded = [], confirm_in_ms: leftMs = null, trial } = nodes.value?.[0] ?? {};
-  const decide = (what: 'confirm' | 'revert', done: string): void =>
-    void attempt(() => call(`POST /reload/${what}`, { trial: trial?.id }), done).then(() => {
-      nodes.reload();
-      if (what === 'revert') onReverted?.();
-    });
-  if (degraded.length === 0 && leftMs === null) return null;
-  return (
-    <ul class="plain alarms" aria-label={t('Gateway alarms')}>
-      {leftMs !== null && (
-        <li>
-          <Badge state="warn" text={t('unconfirmed')} />
-          <span>
-            {trial?.by && `${t('A change by {n} is on trial.', { n: trial.by })} `}
-            {t('The previous configuration returns in {n}.', { n: duration(Math.ceil(leftMs / 1000) * 1000) })}
-          </span>
-          {can('admin') && (
-            <>
-              <Button kind="primary" onClick={() => decide('confirm', t('Confirmed.'))}>
-                {t('Confirm')}
-              </Button>
-              <Button onClick={() => decide('revert', t('Reverted.'))}>{t('Revert')}</Button>
-            </>
-          )}
-        </li>
-      )}
-      {degraded.map(({ part, problem }) => (
-        <li key={`${part} ${problem}`}>
-          <Badge state="bad" text={t('degraded')} />
-          <span>
-            {part.startsWith('queues.') ? (
-              <a href={hrefOf('queues')}>{part.slice('queues.'.length)}</a>
-            ) : (
-              <code>{part}</code>
-            )}{' '}
-            {answerText(problem)}
-          </span>
-        </li>
-      ))}
-    </ul>
   );
 }

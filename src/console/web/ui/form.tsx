@@ -6,9 +6,11 @@ import type { ApiProblem } from '../../../admin/admin.ts';
 import type { KeptJson } from '../../../admin/api/keeping.ts';
 import { type Binding, literalOptions, problemsOf, useAction } from '../lib/form.ts';
 import { t } from '../lib/words.ts';
+import { type ChangeReport, Doubts, type SendChange, tellOutcome, useSecondThought } from './changes.tsx';
 import { KeepCheck } from './keep-check.tsx';
 import { ActionForm, Button, Check, Confirm, Dialog, Failed, SelectField, TextField } from './parts.tsx';
-import { tell } from './toast.tsx';
+import { useProblemFocus } from './problem-focus.ts';
+import { TrialNote } from './unsettled.tsx';
 
 export interface Closing {
   readonly onClose: () => void;
@@ -19,8 +21,13 @@ interface FormDialogProps extends Closing {
   readonly title: string;
   readonly wide?: boolean;
   readonly incomplete?: boolean;
-  /** Resolves to the notice to show. If it rejects, the dialog stays open. */
-  readonly save: () => Promise<string>;
+  /** What the user has entered. */
+  readonly subject?: unknown;
+  /**
+   * Resolves to the notice to show. If it rejects, the dialog stays open.
+   * @param change sends a change of the configuration, and rejects while that waits for a second click
+   */
+  readonly save: (change: (send: SendChange) => Promise<void>) => Promise<string>;
   /** Takes a failure, to show it at its fields. By default it is shown below them. */
   readonly onProblems?: (problems: readonly ApiProblem[]) => void;
   /** Whether the bridge or rule is enabled. */
@@ -30,25 +37,43 @@ interface FormDialogProps extends Closing {
   readonly children: ComponentChildren;
 }
 
+const DOUBTED = Symbol('the change waits for a second click');
+
 /** A dialog that adds or changes something. */
 export function FormDialog(props: FormDialogProps) {
-  const { title, wide, incomplete, save, onProblems, enable, keepable, onSaved, onClose, children } = props;
-  const { busy, error, run } = useAction(async () => {
+  const { title, wide, incomplete, subject, save, onProblems, enable, keepable, onSaved, onClose, children } = props;
+  const { doubts, change } = useSecondThought(subject ?? null);
+  const {
+    busy,
+    value: problems,
+    error,
+    run,
+  } = useAction(async () => {
+    let report: ChangeReport = {};
     try {
-      tell(await save());
+      const done = await save(async (send) => {
+        report = (await change(send)) ?? (await Promise.reject(DOUBTED));
+      });
+      tellOutcome(report, done);
     } catch (failure) {
-      if (onProblems === undefined) throw failure;
-      return onProblems(problemsOf(failure));
+      const found = failure === DOUBTED ? [] : problemsOf(failure);
+      if (onProblems === undefined && found.length > 0) throw failure;
+      onProblems?.(found);
+      return found;
     }
     onSaved();
     onClose();
+    return null;
   });
+  const body = useProblemFocus<HTMLDivElement>(problems ?? error);
   return (
     <Dialog title={title} onClose={onClose} wide={wide}>
       <ActionForm onSend={run} noValidate autocomplete="off">
-        <div class="dialog-body">
+        <div class="dialog-body" ref={body}>
+          {keepable && <TrialNote />}
           {children}
           <Failed error={error} />
+          <Doubts report={doubts} />
         </div>
         <footer class="dialog-foot">
           {enable && <Check label={t('Enabled')} {...enable} />}
@@ -56,7 +81,7 @@ export function FormDialog(props: FormDialogProps) {
           <span class="spring" />
           <Button onClick={onClose}>{t('Cancel')}</Button>
           <Button kind="primary" type="submit" disabled={busy || incomplete}>
-            {t('Save')}
+            {doubts === null ? t('Save') : t('Save anyway')}
           </Button>
         </footer>
       </ActionForm>
@@ -72,14 +97,17 @@ export interface Removing {
 interface RemoveProps extends Removing {
   readonly title: string;
   readonly remove: () => Promise<{ readonly code: number; readonly data?: KeptJson }>;
+  /** It is a block of the configuration, which a trial covers. */
+  readonly joinsTrial?: boolean;
   /** The consequences. */
   readonly children: ComponentChildren;
 }
 
-export function ConfirmRemove({ title, remove, onClose, onRemoved, children }: RemoveProps) {
+export function ConfirmRemove({ title, remove, joinsTrial, onClose, onRemoved, children }: RemoveProps) {
   return (
     <Confirm title={title} action={t('Remove')} onClose={onClose} onYes={async () => onRemoved((await remove()).data)}>
       <p>{children}</p>
+      {joinsTrial && <TrialNote />}
     </Confirm>
   );
 }

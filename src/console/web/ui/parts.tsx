@@ -4,7 +4,8 @@ import type { ButtonHTMLAttributes, ComponentChildren, FormHTMLAttributes } from
 import { useEffect, useId, useRef } from 'preact/hooks';
 import { textOf } from '../lib/api.ts';
 import { useAction } from '../lib/form.ts';
-import { fieldsText } from '../lib/format.ts';
+import { count, fieldsText } from '../lib/format.ts';
+import type { StreamState } from '../lib/live.ts';
 import { answerText, t } from '../lib/words.ts';
 import { Icon } from './icons.tsx';
 
@@ -64,10 +65,14 @@ export function Button({
   icon,
   kind = '',
   children,
+  onClick,
   ...rest
 }: Children & { readonly icon?: string; readonly kind?: string } & ButtonHTMLAttributes<HTMLButtonElement>) {
+  // A button of a special kind starts something, which a double click must not start twice.
+  const click: typeof onClick = (event) =>
+    kind !== '' && event.detail > 1 ? event.preventDefault() : onClick?.(event);
   return (
-    <button type="button" class={`button ${kind}`} {...rest}>
+    <button type="button" class={`button ${kind}`} onClick={click} {...rest}>
       {icon !== undefined && <Icon name={icon} />}
       {children !== undefined && <span>{children}</span>}
     </button>
@@ -275,6 +280,28 @@ export function ActionForm({ onSend, ...rest }: FormHTMLAttributes<HTMLFormEleme
 
 export function Empty({ children }: Children) {
   return <p class="empty">{children}</p>;
+}
+
+/** An item of a live list, where that has missed others. */
+export function Gap({ missed }: { readonly missed?: number }) {
+  return (
+    <li class="gap">
+      {missed === undefined
+        ? t('The page was not connected here, so entries may be missing.')
+        : t('Not shown here: {n}', { n: count(missed) })}
+    </li>
+  );
+}
+
+/** The state of a page's own stream. */
+export function StreamBadge({ link, isPaused }: { readonly link: StreamState; readonly isPaused: boolean }) {
+  if (isPaused) return <Badge state="warn" text={t('Paused')} />;
+  if (link === 'open') return <Badge state="good" text={t('Live')} />;
+  return link === 'lost' ? (
+    <Badge state="bad" text={t('Disconnected')} />
+  ) : (
+    <Badge state="calm" text={t('Connecting')} />
+  );
 }
 
 /** An error message that screen readers announce; nothing if there is none. */

@@ -6,6 +6,7 @@ import type { MeJson } from '../../../admin/api/session.ts';
 import { call, left, logout, me, reachable, textOf } from '../lib/api.ts';
 import { duration } from '../lib/format.ts';
 import { heardAt, Live, link, useData, useLoaded } from '../lib/live.ts';
+import { useNodeWatch } from '../lib/node.ts';
 import { hrefOf, place } from '../lib/route.ts';
 import { useStore } from '../lib/store.ts';
 import { language, t } from '../lib/words.ts';
@@ -32,6 +33,7 @@ import { Icon, Mark } from './icons.tsx';
 import { IconButton } from './parts.tsx';
 import { Switches } from './switches.tsx';
 import { Notices, tell } from './toast.tsx';
+import { TrialBanner } from './unsettled.tsx';
 
 interface PageRow {
   readonly id: string;
@@ -133,6 +135,7 @@ function Console({ user, active }: { readonly user: MeJson; readonly active: boo
     sparkplug.value?.enabled === true,
     sites.value?.enabled === true,
   );
+  useNodeWatch(active);
   const current = pages.find(({ id }) => id === at.page) ?? pages[0];
   useEffect(() => {
     if (!active) return;
@@ -143,7 +146,7 @@ function Console({ user, active }: { readonly user: MeJson; readonly active: boo
     document.title = `${current.title} · Tidegate`;
     main.current?.scrollTo(0, 0);
     document.querySelector('.side [aria-current]')?.scrollIntoView({ block: 'nearest', inline: 'center' });
-  }, [current.title]);
+  }, [current.title, pages.length]);
   const Page = current.page;
   const stale = useStale();
   return (
@@ -168,6 +171,7 @@ function Console({ user, active }: { readonly user: MeJson; readonly active: boo
       <main ref={main} id="main" tabIndex={0}>
         {stale && <StaleBanner />}
         <h1>{current.title}</h1>
+        <TrialBanner />
         <Page key={current.id} />
       </main>
     </div>

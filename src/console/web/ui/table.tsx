@@ -4,6 +4,8 @@ import { Empty, Scroll } from './parts.tsx';
 
 export interface TableColumn<Row> {
   readonly title: ComponentChildren;
+  /** Names its cells on a phone, where a row is a card. By default the title, if that is text. */
+  readonly label?: string;
   readonly cell: (row: Row, index: number) => ComponentChildren;
   /** The CSS class of its heading and cells. */
   readonly look?: string;
@@ -26,11 +28,18 @@ interface TableProps<Row> {
   readonly children?: ComponentChildren;
 }
 
+/** As many columns fit on a phone. */
+const SIDE_BY_SIDE = 2;
+
+function labelOf<Row>({ label, title }: TableColumn<Row>): string | undefined {
+  return label ?? (typeof title === 'string' ? title : undefined);
+}
+
 export function Table<Row>({ rows, columns, keyOf, empty, label, tall, look, children }: TableProps<Row>) {
   if (rows === null || rows === undefined) return null;
   if (rows.length === 0 && children === undefined) return empty === undefined ? null : <Empty>{empty}</Empty>;
   const table = (
-    <table class={look}>
+    <table class={`${look ?? ''}${columns.length > SIDE_BY_SIDE ? ' cards' : ''}`}>
       <thead>
         <tr>
           {columns.map((column, i) => (
@@ -44,8 +53,8 @@ export function Table<Row>({ rows, columns, keyOf, empty, label, tall, look, chi
         {rows.map((row, index) => (
           <tr key={keyOf?.(row) ?? index}>
             {columns.map((column, i) => (
-              <td key={i} class={column.look}>
-                {column.cell(row, index)}
+              <td key={i} class={column.look} data-label={labelOf(column)}>
+                <div>{column.cell(row, index)}</div>
               </td>
             ))}
           </tr>

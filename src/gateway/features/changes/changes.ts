@@ -16,16 +16,17 @@ import type { TrialStatus } from '../../../admin/sites/report.ts';
 import { within } from '../../../base/clock.ts';
 import { PHRASES } from '../../../base/text/phrases.ts';
 import type { Tree } from '../../../config/config.ts';
+import { changedKeys, type KeyChange } from '../../../config/reload.ts';
 import { formatDuration, parseDuration } from '../../../config/values.ts';
 import { type Degradation, faultOf } from '../../lifecycle.ts';
 import { type EditRequester, overridesOf, type Revision } from '../../manage/edits.ts';
 import { checkWritable, invalid, NotKept, unavailable } from '../../manage/kept.ts';
 import type { Review } from '../cuts/part.ts';
 import { checkDeskWay } from './desk-way.ts';
-import { checkLimits } from './limits.ts';
+import { checkAdminStays, checkLimits } from './limits.ts';
 import { isAmong, isLoginKey, revokedLogins, withLogins, withValuesOf } from './logins.ts';
 import { checkStart } from './preflight.ts';
-import { differencesOf } from './preview.ts';
+import { differencesOf, newWarningsOf } from './preview.ts';
 import { type Proposal, proposeEdit, proposeKeys, proposePatch, refuseIncomplete, type Values } from './proposals.ts';
 import { KeptFiles } from './saved.ts';
 import { belongsTo, type ConfigTrial, type TrialRequest, takes } from './trial.ts';
@@ -86,6 +87,12 @@ export class ConfigChanges {
 
   status(): TrialStatus {
     return this.trials.status();
+  }
+
+  /** The keys that the open trial would take back. */
+  onTrial(): KeyChange[] {
+    const previous = this.trials.asked?.previous as Revision | null | undefined;
+    return previous ? changedKeys(previous.loaded.tree, this.current.revision.loaded.tree) : [];
   }
 
   /** @param isSignal files that were not confirmed are left alone */
@@ -183,6 +190,7 @@ export class ConfigChanges {
     try {
       if (caution.by !== undefined && caution.by.via !== 'socket')
         checkLimits(revision.loaded, loaded, keys, this.parts.load);
+      if (caution.by?.via === 'http') checkAdminStays(revision.loaded, asked);
     } catch (error) {
       return current.refuse(error, false);
     }
@@ -253,11 +261,12 @@ export class ConfigChanges {
     } catch (error) {
       return current.refuse(error, false);
     }
-    const warnings = [...(proposal.warnings ?? []), ...review.warnings];
+    const doubts = proposal.warnings ?? [];
+    const warnings = [...doubts, ...review.warnings];
     proposal = { ...proposal, warnings, report: { ...proposal.report, ...review.report } };
     const asked = trialRequest(caution, confirmMs, current.revision.loaded.config.remoteChanges.confirmWithinMs);
-    if (caution.dryRun !== true && !isRestart) return this.apply(proposal, asked, request.isAct === true);
-    const result = await this.dryRun(proposal);
+    if (caution.dryRun !== true && !isRestart) return this.apply(proposal, asked, request.isAct === true, doubts);
+    const result = await this.dryRun(proposal, doubts);
     if (caution.dryRun === true || !result.ok) return result;
     return this.trials.restart(proposal.next, asked).then(
       () => ({ ok: true, report: { ...result.report, dryRun: false } }),
@@ -281,6 +290,7 @@ export class ConfigChanges {
     if (keeps !== undefined) sides.push([this.reread(true).loaded, load([], next.kept)]);
     if (by !== undefined && by.via !== 'socket')
       for (const [before, after] of sides) checkLimits(before, after, paths, load);
+    if (by?.via === 'http') checkAdminStays(sides[0][0], next.loaded);
     if (keeps === undefined || keptFile === null) return;
     if (by?.via === 'uplink') checkDeskWay(sides[1][0].tree, sides[1][1].tree, next.loaded.tree, by);
     await checkWritable(keptFile).catch((error: unknown) => Promise.reject(new NotKept(error)));
@@ -298,21 +308,28 @@ export class ConfigChanges {
     }
   }
 
-  private async dryRun({ next, reread, paths, report, warnings: own = [] }: Proposal): Promise<ChangeResult> {
+  private async dryRun(
+    { next, reread, paths, report, warnings: own = [] }: Proposal,
+    doubts: readonly string[],
+  ): Promise<ChangeResult> {
     const before = this.current.revision.loaded;
     const result = await this.current.apply(next, { reread, dryRun: true, isReload: paths === undefined });
     if (!result.ok) return result;
     const warnings = [...warningsOf(result.report), ...own];
-    return {
-      ok: true,
-      report: { ...result.report, ...report, warnings, differences: differencesOf(before, next.loaded) },
-    };
+    const newWarnings = [...doubts, ...newWarningsOf(before, next.loaded, warningsOf(result.report))];
+    const differences = differencesOf(before, next.loaded);
+    return { ok: true, report: { ...result.report, ...report, warnings, newWarnings, differences } };
   }
 
-  private async apply(proposal: Proposal, asked: TrialRequest, isAct: boolean): Promise<ChangeResult> {
+  private async apply(
+    proposal: Proposal,
+    asked: TrialRequest,
+    isAct: boolean,
+    doubts: readonly string[],
+  ): Promise<ChangeResult> {
     const { current, trials } = this;
     const { reread, keeps } = proposal;
-    const warnings: string[] = [];
+    const warnings = [...doubts];
     const before = current.revision;
     const result = await trials.apply(proposal, asked, isAct, warnings);
     if (!result.ok) return result;
@@ -320,7 +337,7 @@ export class ConfigChanges {
     const own = reread || trials.asked?.request.needsConfirmation ? result.report : {};
     const report: JsonObject = {
       ...own,
-      ...(own?.warnings ? { warnings: [...warnings, ...warningsOf(own)] } : {}),
+      ...(own?.warnings || doubts.length > 0 ? { warnings: [...warnings, ...warningsOf(own)] } : {}),
       ...(keeps === undefined ? {} : { kept: current.keptFile }),
       ...proposal.report,
     };

@@ -1,10 +1,12 @@
-// What a change over REST or from a desk may not do: touch the keys that the configuration file has locked, or name
-// files of its choice (file-access.ts).
+// What a change over REST or from a desk may not do: touch the keys that the configuration file has locked, name
+// files of its choice (file-access.ts), or lock the console's last admin out.
+import { PHRASES } from '../../../base/text/phrases.ts';
 import type { Loaded, Tree, TreeValue } from '../../../config/config.ts';
 import { same, valueAt } from '../../../config/keep.ts';
 import { covers, lockedText, lockPath } from '../../../config/locks.ts';
 import { changedKeys } from '../../../config/reload.ts';
 import { isTree } from '../../../config/tree.ts';
+import { lacksFirstUser } from '../../../config/web-users.ts';
 import type { LoadKept } from '../../manage/kept.ts';
 import { checkFileAccess } from './file-access.ts';
 import { overlap } from './patch.ts';
@@ -24,6 +26,15 @@ export function checkLimits(before: Loaded, after: Loaded, named: readonly Path[
     if (path !== undefined) throw new Error(lockedText(path));
   }
   checkFileAccess(before, after, () => withoutChanges(before, load));
+}
+
+/** Throws if nobody could log in to undo the change. The login page takes no empty password. */
+export function checkAdminStays(before: Loaded, after: Loaded): void {
+  const hasAdmin = ({ config }: Loaded): boolean =>
+    config.httpServer?.users.some(({ role, password }) => role === 'admin' && password !== '') === true;
+  if (hasAdmin(before) && !hasAdmin(after) && after.config.httpServer?.authType === 'basic')
+    throw new Error('http_server: no admin with a password would be left');
+  if (lacksFirstUser(after.config) && !lacksFirstUser(before.config)) throw new Error(PHRASES.adminFirst);
 }
 
 function withoutChanges(running: Loaded, load: LoadKept): Loaded {

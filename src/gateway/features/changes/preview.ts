@@ -4,6 +4,7 @@ import type { DifferenceJson } from '../../../admin/api/keeping.ts';
 import { isPemText } from '../../../base/net/pem.ts';
 import type { Loaded, TreeValue } from '../../../config/config.ts';
 import { same, valueAt } from '../../../config/keep.ts';
+import { formatProblem, problemText } from '../../../config/problem.ts';
 import { changedKeys, memberKey } from '../../../config/reload.ts';
 import type { Key } from '../../../config/schema/key.ts';
 import { formatPath } from '../../../config/text/node.ts';
@@ -17,6 +18,13 @@ export function differencesOf(before: Loaded, after: Loaded): DifferenceJson[] {
     const shown = (value: TreeValue | undefined): string | null => (value === undefined ? null : written(value, key));
     return { key: formatPath(path), before: shown(was), after: shown(is) };
   });
+}
+
+/** Of the warnings of a dry run, those that the running configuration does not have, without their places. */
+export function newWarningsOf(before: Loaded, after: Loaded, lines: readonly string[]): string[] {
+  const known = before.warnings.map(problemText);
+  const texts = new Map(after.warnings.map((one) => [formatProblem(one), problemText(one)]));
+  return lines.map((line) => texts.get(line) ?? line).filter((line) => !known.includes(line));
 }
 
 function written(value: TreeValue, key: Key<unknown> | undefined): string {

@@ -8,7 +8,8 @@ import { hidesFiles, keptText, readKept, same, valueAt } from '../../../config/k
 import { keptForm } from '../../../config/kept-digest.ts';
 import { diffConfig } from '../../../config/reload.ts';
 import { REMOVED_BLOCK } from '../../../config/resets.ts';
-import { type BlockNode, formatPath, textNode, withNode } from '../../../config/text/node.ts';
+import { type BlockNode, formatPath, withNode } from '../../../config/text/node.ts';
+import { typedNode } from '../../../config/typed-value.ts';
 import { type EditRequest, edited, overridesOf, type Revision } from '../../manage/edits.ts';
 import type { LoadKept } from '../../manage/kept.ts';
 import { checkRevocations, overlap, patched, refuseLocked, replaced } from './patch.ts';
@@ -25,7 +26,7 @@ export interface Proposal {
   readonly paths?: readonly (readonly string[])[];
   /** What is logged when `next.kept` is written; absent if nothing is to be kept. */
   readonly keeps?: string;
-  /** For the report of its dry run. */
+  /** For its report. */
   readonly warnings?: readonly string[];
   /** Further members of the report. */
   readonly report?: JsonObject;
@@ -51,7 +52,7 @@ export function proposeKeys(current: Proposing, load: LoadKept, values: Values, 
   let tree = keptTree(current);
   for (const [name, text] of texts) {
     const path = name.split('.');
-    tree = withNode(openedFor(tree, path, load), path, textNode(text, tree.at));
+    tree = withNode(openedFor(tree, path, load), path, typedNode(path, text, tree.at));
   }
   const kept = keptText(tree);
   const written = load([], kept);
@@ -71,8 +72,10 @@ export function proposeKeys(current: Proposing, load: LoadKept, values: Values, 
 export function proposeEdit(current: Proposing, load: LoadKept, request: EditRequest, keeps: string | null): Proposal {
   const { revision } = current;
   const { edit, plan } = request;
+  const known = revision.loaded.warnings.filter(({ key }) => key.startsWith(`${formatPath(edit.path)}.`));
+  const warnings = (request.warnings ?? []).filter((line) => !known.some(({ message }) => line.endsWith(message)));
   const edits = revision.edits.filter(({ path }) => !same(path, edit.path));
-  const common = { reread: false, paths: [] };
+  const common = { reread: false, paths: [], warnings };
   if (keeps === null)
     return {
       ...common,

@@ -33,8 +33,8 @@ export const BRIDGE_KEYS: Readonly<Record<string, string>> = {
   'Maximum size of the send queue of one peer, in bytes.': '一个对端发送队列的最大字节数。',
   'When the queue of a peer is full: drop messages for that peer, or slow down publishers of QoS 1 and 2.':
     '对端队列已满时：丢弃给该对端的消息，或放慢 QoS 1 和 2 的发布者。',
-  'Bytes of frames kept while no peer is connected (rules with qos 1 or 2); with persistence also across restarts. 0 = none.':
-    '没有对端连接时保留的帧的字节数（qos 为 1 或 2 的规则）；启用持久化时重启后仍保留。0 = 不保留。',
+  'Bytes of frames kept while no peer is connected, except for rules with qos 0; with persistence also across restarts. 0 = none.':
+    '没有对端连接时保留的帧的字节数，qos 为 0 的规则除外；启用持久化后重启也保留。0 = 不保留。',
   'MQTT topic filter of the messages to send.': '要发送的消息的 MQTT 主题过滤器。',
   'Topic at the start of the frame; may contain {topic}, {1} and {time}. Empty = the topic of the message.':
     '帧开头的主题；可包含 {topic}、{1} 和 {time}。空 = 消息的主题。',
@@ -46,8 +46,8 @@ export const BRIDGE_KEYS: Readonly<Record<string, string>> = {
     'JSON 的成员 qos、retain、time 和 properties 是否生效；帧不含主题时，成员 topic 也生效。',
   'Separator between topic and payload, any UTF-8 text; empty = "/". Write a NUL as \\u0000.':
     '主题与消息内容之间的分隔符，任意 UTF-8 文本；空 = "/"。NUL 写作 \\u0000。',
-  'Highest QoS used by the rule. Above 0, the publisher is acknowledged only once the frame is queued for every peer.':
-    '规则使用的最高 QoS。大于 0 时，帧进入每个对端的队列后才向发布者确认。',
+  'Highest QoS used by the rule. Above 0, the publisher is acknowledged only once the frame is queued for every peer. Absent = as published if the bridge has a spool, otherwise 0.':
+    '规则使用的最高 QoS。大于 0 时，帧进入每个对端的队列后才确认发布者。未设置 = 桥接有暂存区时与发布时相同，否则为 0。',
   'any: also publishes with RETAIN. live: only publishes without RETAIN. retained: as any, and the stored messages to each new peer (push: to the first).':
     'any：也包括带 RETAIN 的发布。live：仅不带 RETAIN 的发布。retained：同 any，且把已保存的保留消息发给每个新对端（push：第一个对端）。',
   'Origin of the messages. mqtt: excludes messages from other bridges.': '消息的来源。mqtt：不包括来自其他桥接的消息。',
@@ -120,14 +120,16 @@ export const BRIDGE_KEYS: Readonly<Record<string, string>> = {
   'Whether the bridge runs.': '桥接是否运行。',
   'Remote broker: mqtt-tcp://host:port or tls+mqtt-tcp://host:port.':
     '远端代理：mqtt-tcp://host:port 或 tls+mqtt-tcp://host:port。',
-  'MQTT version: 3, 4 (3.1.1) or 5.': 'MQTT 版本：3、4（3.1.1）或 5。',
+  'MQTT version: 3, 4 (3.1.1) or 5. Absent = 5, or 4 if the remote broker does not take 5.':
+    'MQTT 版本：3、4（3.1.1）或 5。未设置 = 5；远程代理不接受 5 时为 4。',
   'Client id at the remote broker. Absent = a random one.': '在远端代理的客户端 ID。未设置 = 随机。',
   'Username at the remote broker.': '在远端代理的用户名。',
   'Password at the remote broker.': '在远端代理的密码。',
   'Keep alive. 0 = none.': '保活时间。0 = 不使用。',
   'Longest delay between two attempts to connect. After a refused password or certificate: up to a minute.':
     '两次连接尝试之间的最长延迟。密码或证书被拒绝后：最长一分钟。',
-  'Start a clean session at the remote broker.': '在远端代理以新会话开始。',
+  'Start a clean session at the remote broker. With a clientid, the default is false.':
+    '在远程代理上开始一个清除会话。设置了 clientid 时，默认值为 false。',
   'Also make the subscriptions of local clients at the remote broker.': '也在远端代理进行本地客户端的订阅。',
   'Queue messages while the remote broker is unreachable.': '远端 Broker 不可达时将消息排队。',
   'Topic of the batches at the remote broker. Give each gateway its own.':
@@ -139,12 +141,13 @@ export const BRIDGE_KEYS: Readonly<Record<string, string>> = {
   'Add the time when a message was taken, as User Property tidegate-time (MQTT 5). Batches have it anyway.':
     '以用户属性 tidegate-time 附加接收消息的时间（MQTT 5）。批次始终带有该时间。',
   'Apply only the first matching rule to a message.': '对一条消息只应用第一条匹配的规则。',
-  'Subscribe again in a kept session too, to get the retained messages. Absent = only at QoS 0.':
-    '在保留的会话中也重新订阅，以获取保留消息。未设置 = 仅在 QoS 0 时。',
+  'Subscribe again in a kept session too, to get the retained messages. Absent = at QoS 0, or if the bridge has neither clean_start nor a preset.':
+    '在保留的会话中也重新订阅，以获取保留消息。未设置 = QoS 为 0 时，或桥接既没有 clean_start 也没有预设时。',
   'Keep QoS 0 messages while the remote broker is unreachable.': '远端代理不可达时保留 QoS 0 消息。',
   'With MQTT 5: mark forwarded messages (User Property tidegate-via), and do not forward messages that carry this mark.':
     'MQTT 5：给转发的消息加标记（User Property tidegate-via），且不转发带有此标记的消息。',
-  'Session Expiry Interval.': '会话过期间隔（Session Expiry Interval）。',
+  'Session Expiry Interval. Absent = a session that is kept never expires.':
+    '会话过期间隔。未设置 = 保留的会话永不过期。',
   'Receive Maximum.': 'Receive Maximum。',
   'Topic Alias Maximum.': 'Topic Alias Maximum。',
   'Maximum Packet Size. 0 = no limit.': 'Maximum Packet Size。0 = 不限。',
@@ -210,8 +213,8 @@ export const BRIDGE_KEYS: Readonly<Record<string, string>> = {
   'Shared access key of the device, in base64.': '设备的共享访问密钥，base64 编码。',
   'Name of the access policy, if the key belongs to one.': '访问策略的名称（若密钥属于某个策略）。',
   'How long a token is valid.': '令牌的有效期。',
-  'Identify as a bridge to the remote broker (bit 0x80 of the protocol version), so that it sends nothing back. If it refuses that, the bridge filters echoes itself.':
-    '向远端 Broker 表明自己是桥接（协议版本的 0x80 位），使其不回送消息。若对方拒绝，桥接自行过滤回送的消息。',
+  'Identify as a bridge to the remote broker (bit 0x80 of the protocol version), so that it sends nothing back. If it refuses or ignores that, the bridge filters echoes itself.':
+    '向远程代理表明自己是桥接（协议版本的 0x80 位），使其不回传消息。若对方拒绝或忽略，桥接会自行过滤回声。',
   'Largest packet to send; larger messages become dead letters. 0 = the limit of the remote broker.':
     '要发送的最大报文；更大的消息成为死信。0 = 远端 Broker 的上限。',
   'Highest QoS that the remote broker takes, in all rules and the will.':
@@ -221,8 +224,8 @@ export const BRIDGE_KEYS: Readonly<Record<string, string>> = {
   'Bytes of messages sent per second; the rest waits. 0 = no limit.': '每秒发送的消息字节数；其余消息等待。0 = 不限。',
   'Maximum number of unacknowledged QoS 1 and 2 messages. 0 = the Receive Maximum of the remote broker with MQTT 5, else as many as fill the line; around QoS 2 from 1 to 19, as needed.':
     '未确认的 QoS 1 和 2 消息的最大数量。0 = MQTT 5 时为远端 Broker 的 Receive Maximum，否则以占满线路为准；涉及 QoS 2 时按需从 1 增至 19。',
-  'Messages kept while the remote broker is unreachable. 0 = no limit. Absent = its share of the disk with persistence, otherwise 1024.':
-    '远端 Broker 不可达时保留的消息数。0 = 不限。未设置 = 启用持久化时为其磁盘份额，否则为 1024。',
+  'Messages kept while the remote broker is unreachable. 0 = no limit. Absent = its share of the disk with persistence, otherwise a quarter of mqtt.memory_budget.':
+    '远程代理不可达期间保留的消息数。0 = 不限。未设置 = 启用持久化时为它的磁盘份额，否则为 mqtt.memory_budget 的四分之一。',
   'Time allowed for acknowledging a PUBLISH or SUBSCRIBE that the remote broker has read.':
     '远端 Broker 读取 PUBLISH 或 SUBSCRIBE 后，允许其确认的时间。',
   'Whether hybrid_servers are tried as well.': '是否也尝试 hybrid_servers。',

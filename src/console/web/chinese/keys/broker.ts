@@ -62,8 +62,8 @@ export const BROKER_KEYS: Readonly<Record<string, string>> = {
     '监听的地址、端口和路径；* 或 [::] = IPv4 和 IPv6。',
   'Path of the WebSocket request; replaces the path in bind. any = every path. With neither, /mqtt and / are accepted.':
     'WebSocket 请求的路径；代替 bind 中的路径。any = 任意路径。两者都没有时接受 /mqtt 和 /。',
-  'Origins of web pages that may connect. Empty = the same host, any port; "*" = any origin; a bare host = http and https on any port. Non-browser clients send no Origin header and are not checked.':
-    '允许连接的网页来源（Origin）。空 = 同一主机的任意端口；"*" = 任意来源；只写主机名 = http 和 https 的任意端口。非浏览器客户端不发送 Origin 头，不受检查。',
+  'Origins of web pages that may connect. Empty = the same host, any port; without a login, a page that comes to loopback must be named by an address, localhost or the host name. "*" = any origin; a bare host = http and https on any port. Non-browser clients send no Origin header and are not checked.':
+    '允许连接的网页来源。留空 = 同一主机的任意端口；无需登录时，经回环地址访问的网页必须使用 IP 地址、localhost 或主机名。"*" = 任意来源；只写主机名 = 任意端口上的 http 和 https。非浏览器客户端不发送 Origin 头，因此不受检查。',
   'Path of the socket; required.': '套接字的路径；必填。',
   'Permissions of the socket, octal.': '套接字的权限，八进制。',
   'Group of the socket, a name or number.': '套接字的组，名称或编号。',
@@ -80,13 +80,15 @@ export const BROKER_KEYS: Readonly<Record<string, string>> = {
     '最长保活时间；请求更长时间的 MQTT 5 客户端会收到该值。0 = 不限。',
   'Unacknowledged QoS 1 and 2 messages to one client; a lower Receive Maximum of an MQTT 5 client applies instead. 0 = no limit.':
     '发给一个客户端且未确认的 QoS 1 和 2 消息数；MQTT 5 客户端更小的 Receive Maximum 优先。0 = 不限。',
-  'Messages waiting for one session. 0 = no limit.': '一个会话中等待的消息数。0 = 不限。',
-  'Bytes waiting for one session. 0 = no limit.': '一个会话中等待的字节数。0 = 不限。',
+  'Messages waiting for one session. 0 = no limit. Absent = as many as there is room to spare for.':
+    '等待发给一个会话的消息数。0 = 不限。未设置 = 只要还有空余空间就不限。',
+  'Bytes waiting for one session. 0 = no limit. Absent = 16MB, and more while there is room to spare.':
+    '等待发给一个会话的字节数。0 = 不限。未设置 = 16MB，有空余空间时可以更多。',
   'Keep QoS 0 messages for sessions that are offline.': '为离线会话保留 QoS 0 消息。',
   'QoS 1 and 2 messages from one client in progress at the same time; sent to MQTT 5 clients as Receive Maximum. 0 = no limit.':
     '一个客户端同时处理中的 QoS 1 和 2 消息数；作为 Receive Maximum 发给 MQTT 5 客户端。0 = 不限。',
-  'Longest time the session of an offline client is kept. A change counts from then on. 0 = no limit.':
-    '离线客户端的会话最长保留时间；调低后从修改时算起。0 = 不限。',
+  'Longest time the session of an offline client is kept. A change counts from then on. 0 = no limit. Absent = seven days, and then until its room is needed.':
+    '离线客户端的会话最长保留时间。修改后从那时起计算。0 = 不限。未设置 = 七天，之后保留到需要它的空间为止。',
   'Highest QoS of publishes and subscriptions.': '发布和订阅的最高 QoS。',
   'Whether retained messages are accepted.': '是否接受保留消息。',
   'Whether subscriptions may contain + and #.': '订阅是否可以包含 + 和 #。',
@@ -138,7 +140,8 @@ export const BROKER_KEYS: Readonly<Record<string, string>> = {
   'The rule is for this client id.': '规则针对此客户端 ID。',
   'The rule is for this address or network.': '规则针对此地址或网络。',
   'The rule is for these addresses or networks.': '规则针对这些地址或网络。',
-  'Result when no rule of auth.acl matches.': 'auth.acl 中没有规则匹配时的结果。',
+  'Result when no rule of auth.acl matches. Required if the rules end with an allow rule for some clients.':
+    'auth.acl 中没有规则匹配时的结果。若最后一条规则是只针对部分客户端的允许规则，则必须设置。',
   'Reaction to a denied publish or subscribe: ignore it, or close the connection.':
     '对被拒绝的发布或订阅的处理：忽略，或关闭连接。',
   'Users for SCRAM-SHA-256; one line per user: username:SCRAM-SHA-256$iterations:salt$StoredKey:ServerKey.':
@@ -166,7 +169,8 @@ export const BROKER_KEYS: Readonly<Record<string, string>> = {
   'Key of jwks_certfile, PEM.': 'jwks_certfile 的私钥，PEM。',
   'Accepted algorithms; empty = all that suit the key.': '接受的算法；空 = 所有适合该密钥的算法。',
   'Required value of the claim iss.': '声明 iss 必须具有的值。',
-  'Value that the claim aud must contain.': '声明 aud 必须包含的值。',
+  'Value that the claim aud must contain; required with jwks_url or issuer_discovery. Absent = tokens with that claim are refused.':
+    '声明 aud 必须包含的值；使用 jwks_url 或 issuer_discovery 时必须设置。未设置 = 拒绝带有该声明的令牌。',
   'Refuse tokens without the claim exp, because they never expire.': '拒绝没有声明 exp 的令牌，因为它们永不过期。',
   'Maximum clock skew.': '允许的最大时钟偏差。',
   'The first of these claims found in the token is the username.': '令牌中首先找到的这些声明之一作为用户名。',
@@ -284,4 +288,8 @@ export const BROKER_KEYS: Readonly<Record<string, string>> = {
     '文件的最大使用量；超出时删除最旧的录制消息。0 = 不限。',
   'File of the recording. Empty = next to the persistence database, with -archive in its name.':
     '录制文件。空 = 与 persistence 的数据库放在一起，名称带 -archive。',
+  'Refuse peers that send no certificate. Absent = as verify_peer.':
+    '拒绝不发送证书的对端。未设置 = 与 verify_peer 相同。',
+  'Value that the claim aud must contain. Absent = tokens with that claim are refused.':
+    '声明 aud 必须包含的值。未设置 = 拒绝带有该声明的令牌。',
 };

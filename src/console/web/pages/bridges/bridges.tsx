@@ -29,8 +29,9 @@ import {
   TextField,
 } from '../../ui/parts.tsx';
 import { attempt, tell } from '../../ui/toast.tsx';
+import { Unsettled } from '../../ui/unsettled.tsx';
 import { ConnectionTest } from './connection-test.tsx';
-import { BridgeDialog } from './dialog.tsx';
+import { BridgeDialog, writtenOf } from './dialog.tsx';
 import { type Direction, RuleTester } from './rule-tester.tsx';
 
 /** The bridge's latest streamed state, falling back to the loaded one. */
@@ -81,7 +82,8 @@ function BridgeCard({ bridge, live, onEdit, onRemove, onChanged }: CardProps) {
     <Panel
       title={
         <>
-          {bridge.name} <span class="muted">{directionOf(bridge)}</span> <Badge state={shownState(live)} />
+          {bridge.name} <span class="muted">{directionOf(bridge)}</span> <Badge state={shownState(live)} />{' '}
+          <Unsettled path={['bridges', bridge.kind, ...(bridge.type === null ? [] : [bridge.type]), bridge.name]} />
         </>
       }
       tools={
@@ -213,6 +215,7 @@ function RemoveBridge({ bridge, onClose, onRemoved }: Removing & { readonly brid
     <ConfirmRemove
       title={t('Remove bridge {n}?', { n: bridge.name })}
       remove={() => call(`DELETE /${bridge.kind}/bridges/{name}`, inputOf(bridge))}
+      joinsTrial
       onClose={onClose}
       onRemoved={(data) => {
         if (data?.note !== undefined)
@@ -240,11 +243,7 @@ export function BridgesPage() {
     list.reload();
     remote.reload();
   };
-  const edit = useAction(async (bridge: Bridge) => {
-    const { name, type } = inputOf(bridge);
-    const { data: written } = await call(`GET /${bridge.kind}/bridges/{name}`, { name, type, written: true });
-    setEditing({ bridge, written });
-  });
+  const edit = useAction(async (bridge: Bridge) => setEditing({ bridge, written: await writtenOf(bridge) }));
   return (
     <>
       <div class="bar">

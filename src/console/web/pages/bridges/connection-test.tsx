@@ -93,7 +93,7 @@ export function ConnectionTest({ tested, onProblems }: ConnectionTestProps) {
     onProblems?.(failed.map((step) => ({ pointer: step.pointer ?? '', message: stepText(step) })));
     return data;
   };
-  const { busy, value: steps, error, run } = useAction(test);
+  const { busy, value: steps, error, run } = useAction(test, tested.document?.() ?? null);
   // On a card, opening the panel starts the test.
   useEffect(() => {
     if (tested.document === null) run();

@@ -7,9 +7,11 @@ import { ApiError } from '../../../../admin/client.ts';
 import { call } from '../../lib/api.ts';
 import { BlockSchema, type Draft, fieldText, pick, problemsBeside } from '../../lib/block.ts';
 import { kept } from '../../lib/keep.ts';
+import { refuseStale } from '../../lib/stale.ts';
 import type { Bridge } from '../../lib/types.ts';
 import { t } from '../../lib/words.ts';
 import { type BridgeLook, type FormBlock, flagOf, KeyFields, NameField, RuleEditors } from '../../ui/block.tsx';
+import type { SendChange } from '../../ui/changes.tsx';
 import { type Closing, FormDialog } from '../../ui/form.tsx';
 import { Alert, SelectField, TextField } from '../../ui/parts.tsx';
 import { ConnectionTest } from './connection-test.tsx';
@@ -53,11 +55,16 @@ function readJson(text: string): { document: Record<string, unknown> } | { probl
   }
 }
 
+/** A bridge as the gateway has it now, with only the keys that its user has set. */
+export async function writtenOf({ kind, name, type }: Bridge): Promise<object> {
+  return (await call(`GET /${kind}/bridges/{name}`, { name, type: type ?? undefined, written: true })).data;
+}
+
 interface DialogProps extends Closing {
   readonly keys: readonly KeyInfo[];
   /** null for a new one. */
   readonly bridge: Bridge | null;
-  /** The same bridge with only the keys that its user has set. The form starts with these, and saves no others. */
+  /** See writtenOf(). The form starts with these keys, and saves no others. */
   readonly written?: object;
 }
 
@@ -114,13 +121,16 @@ export function BridgeDialog({ keys, bridge, written = {}, ...closing }: DialogP
     look.finish?.(made.document, block);
     return { document: { ...made.document, name, type: kind === 'mqtt' ? undefined : kind } };
   };
-  const save = async (): Promise<string> => {
+  const save = async (change: (send: SendChange) => Promise<void>): Promise<string> => {
     const made = document();
     if ('problem' in made) throw new ApiError(0, made.problem);
     const [list, type] = kind === 'mqtt' ? ([kind, undefined] as const) : (['nng', kind] as const);
-    const change = { keep: kept(), body: made.document };
-    if (bridge === null) await call(`POST /${list}/bridges`, change);
-    else await call(`PUT /${list}/bridges/{name}`, { name, type, ...change });
+    const input = { keep: kept(), body: made.document };
+    if (bridge === null) await change((query) => call(`POST /${list}/bridges`, { ...query, ...input }));
+    else {
+      await refuseStale(written, writtenOf(bridge));
+      await change((query) => call(`PUT /${list}/bridges/{name}`, { ...query, name, type, ...input }));
+    }
     return bridge === null ? t('Bridge {n} added.', { n: name }) : t('Bridge {n} changed.', { n: name });
   };
 
@@ -130,6 +140,7 @@ export function BridgeDialog({ keys, bridge, written = {}, ...closing }: DialogP
   return (
     <FormDialog
       {...{ title, save }}
+      subject={[kind, values, more]}
       {...closing}
       onProblems={setProblems}
       enable={flagOf(block, 'enable')}

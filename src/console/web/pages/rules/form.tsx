@@ -8,6 +8,7 @@ import { call } from '../../lib/api.ts';
 import { type BlockSchema, type Draft, fieldText, type KeysOf, problemsAt, problemsBeside } from '../../lib/block.ts';
 import { kept } from '../../lib/keep.ts';
 import { useData } from '../../lib/live.ts';
+import { refuseStale } from '../../lib/stale.ts';
 import type { ConfigTree, RuleRow } from '../../lib/types.ts';
 import { t } from '../../lib/words.ts';
 import {
@@ -20,6 +21,7 @@ import {
   NameField,
   QOS_WORDS,
 } from '../../ui/block.tsx';
+import type { SendChange } from '../../ui/changes.tsx';
 import { type Closing, FormDialog, TestToggle } from '../../ui/form.tsx';
 import { Alert, Button, IconButton, TextField } from '../../ui/parts.tsx';
 import { RuleTrial } from './trial.tsx';
@@ -198,15 +200,25 @@ function fieldsOf(
   };
 }
 
+/** In an object, the later of two rows with one key would replace the earlier. */
+function repeatedKey(rows: unknown): string | undefined {
+  const keys: string[] = Array.isArray(rows) ? rows.filter((row) => row.join('') !== '').map(([key]) => key) : [];
+  return keys.find((key, i) => keys.indexOf(key) < i);
+}
+
+/** A rule as the gateway has it now; undefined if there is none. */
+async function currentDraft(schema: BlockSchema, name: string): Promise<Draft | undefined> {
+  const rule = (await call('GET /rules')).data.find((one) => one.name === name);
+  return rule && schema.draftOf(rule);
+}
+
 interface DialogProps extends Closing {
   readonly schema: BlockSchema;
   /** null for a new one. */
   readonly rule: RuleRow | null;
-  /** Names that a new rule cannot have. */
-  readonly taken: readonly string[];
 }
 
-export function RuleDialog({ schema, rule, taken, ...closing }: DialogProps) {
+export function RuleDialog({ schema, rule, ...closing }: DialogProps) {
   const isNew = rule === null;
   const [values, setValues] = useState<Draft>(
     isNew ? {} : { ...schema.withoutDefaults(schema.draftOf(rule)), name: rule.name },
@@ -223,16 +235,20 @@ export function RuleDialog({ schema, rule, taken, ...closing }: DialogProps) {
   const shown = ['name', 'set', ...[...source, ...target, ...pace].map(({ key }) => key)];
   const name = fieldText(values.name).trim();
   const body = schema.documentOf(values);
-  const save = async (): Promise<string> => {
+  const save = async (change: (send: SendChange) => Promise<void>): Promise<string> => {
     if (name === '') throw new ApiError(0, { pointer: '/name', message: t('A name is required.') });
-    if (isNew && taken.includes(name)) throw new ApiError(0, { pointer: '/name', message: t('This name is taken.') });
-    await call('PUT /rules/{name}', { name, keep: kept(), body });
+    const twice = repeatedKey(values.set);
+    if (twice !== undefined)
+      throw new ApiError(0, { pointer: '/set', message: t('The key {n} comes twice.', { n: twice }) });
+    await refuseStale(rule && schema.draftOf(rule), currentDraft(schema, name));
+    await change((query) => call('PUT /rules/{name}', { ...query, name, keep: kept(), body }));
     return isNew ? t('Rule {n} added.', { n: name }) : t('Rule {n} changed.', { n: name });
   };
   const title = isNew ? t('Add a rule') : t('Rule {n}', { n: name });
   return (
     <FormDialog
       {...{ title, save }}
+      subject={values}
       {...closing}
       onProblems={setProblems}
       enable={flagOf(block, 'enable')}

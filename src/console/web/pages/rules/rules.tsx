@@ -12,6 +12,7 @@ import { ConfirmRemove, TestToggle } from '../../ui/form.tsx';
 import { KeepCheck } from '../../ui/keep-check.tsx';
 import { Badge, Button, Empty, Facts, Failed, IconButton, Panel, Switch } from '../../ui/parts.tsx';
 import { attempt, tell } from '../../ui/toast.tsx';
+import { Unsettled } from '../../ui/unsettled.tsx';
 import { RuleDialog } from './form.tsx';
 import { SilentTopics } from './silent.tsx';
 import { RuleTrial } from './trial.tsx';
@@ -98,14 +99,20 @@ function RuleCard({
   const { name, enable, last_error: error } = rule;
   const flip = (on: boolean): void => {
     const done = on ? t('Rule {n} is on.', { n: name }) : t('Rule {n} is off.', { n: name });
-    const document = { ...(schema?.documentOf(schema.withoutDefaults(schema.draftOf(rule))) ?? rule), enable: on };
-    void attempt(() => call('PUT /rules/{name}', { name, keep: kept(), body: document }), done).then(onChanged);
+    // The page's own copy may be older than somebody's change.
+    const send = async (own: BlockSchema): Promise<unknown> => {
+      const { data: now } = await call('GET /rules/{name}', { name });
+      const body = { ...own.documentOf(own.withoutDefaults(own.draftOf(now))), enable: on };
+      return call('PUT /rules/{name}', { name, keep: kept(), body });
+    };
+    if (schema !== null) void attempt(() => send(schema), done).then(onChanged);
   };
   return (
     <Panel
       title={
         <>
-          {name} <Badge state={enable ? 'good' : 'off'} text={enable ? t('on') : t('off')} />
+          {name} <Badge state={enable ? 'good' : 'off'} text={enable ? t('on') : t('off')} />{' '}
+          <Unsettled path={['rules', name]} />
         </>
       }
       tools={
@@ -127,7 +134,11 @@ function RuleCard({
           {t('Last error')} ({date(Date.parse(error.at))}, <code>{error.topic}</code>): {error.text}
         </p>
       )}
-      {can('operator') && <TestToggle>{() => <RuleTrial rule={name} from={fieldText(rule.from)} />}</TestToggle>}
+      {can('operator') && (
+        <TestToggle>
+          {() => <RuleTrial rule={name} version={schema?.draftOf(rule)} from={fieldText(rule.from)} />}
+        </TestToggle>
+      )}
     </Panel>
   );
 }
@@ -165,26 +176,26 @@ export function RulesPage() {
         />
       ))}
       {editing !== null && schema !== null && (
-        <RuleDialog
-          rule={editing.rule}
-          schema={schema}
-          taken={(list.value ?? []).map(({ name }) => name)}
-          onClose={() => setEditing(null)}
-          onSaved={list.reload}
-        />
+        <RuleDialog rule={editing.rule} schema={schema} onClose={() => setEditing(null)} onSaved={list.reload} />
       )}
       {removing !== null && (
         <ConfirmRemove
           title={t('Remove rule {n}?', { n: removing.name })}
           remove={() => call('DELETE /rules/{name}', { name: removing.name, keep: kept() })}
           onClose={() => setRemoving(null)}
-          onRemoved={() => {
-            tell(t('Rule {n} removed.', { n: removing.name }));
+          joinsTrial
+          onRemoved={(data) => {
+            const n = removing.name;
+            tell(
+              data?.note === undefined
+                ? t('Rule {n} removed.', { n })
+                : t('{n} is defined in other files, so it is kept but disabled.', { n }),
+            );
             list.reload();
           }}
         >
           {keep === true
-            ? t('Messages that it holds back are sent first.')
+            ? t('Messages that it holds back are sent first. A rule of the configuration file is only disabled.')
             : t('If the rule is in the configuration file, it returns with the next restart.')}
         </ConfirmRemove>
       )}

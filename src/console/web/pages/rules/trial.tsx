@@ -8,7 +8,7 @@ import { fromBase64 } from '../../lib/bytes.ts';
 import { useSettled } from '../../lib/delayed.ts';
 import { useAction, useForm } from '../../lib/form.ts';
 import { count, duration, short } from '../../lib/format.ts';
-import { useData } from '../../lib/live.ts';
+import { useLoaded } from '../../lib/live.ts';
 import { sampleTopic } from '../../lib/topic-filter.ts';
 import { t } from '../../lib/words.ts';
 import { QosField } from '../../ui/form.tsx';
@@ -81,9 +81,20 @@ function Items({ items }: { readonly items: readonly ItemOutcomeJson[] }) {
   );
 }
 
+interface TrialProps {
+  readonly rule: Subject;
+  /** For a name: the keys that the rule has now. */
+  readonly version?: unknown;
+  /** The rule's filters, one per line. */
+  readonly from: string;
+}
+
 /** The rule's result for each message in the next few seconds. */
-function Live({ rule }: { readonly rule: Subject }) {
-  const { busy, value, error, run } = useAction(() => call('POST /rules/test', { body: { rule, live: LIVE } }));
+function Live({ rule, version }: Omit<TrialProps, 'from'>) {
+  const { busy, value, error, run } = useAction(
+    () => call('POST /rules/test', { body: { rule, live: LIVE } }),
+    [rule, version],
+  );
   const seen = value === null || 'outcome' in value.data ? null : value.data;
   const columns: TableColumn<LiveOutcomeJson>[] = [
     { title: t('Message'), cell: ({ from }) => messageCell(from) },
@@ -100,12 +111,12 @@ function Live({ rule }: { readonly rule: Subject }) {
   );
 }
 
-/** @param from the rule's filters, one per line */
-export function RuleTrial({ rule, from }: { readonly rule: Subject; readonly from: string }) {
+export function RuleTrial({ rule, version, from }: TrialProps) {
   const filter = from.split('\n').find((one) => one !== '' && !one.startsWith('nng:')) ?? '';
   const { values: sample, field } = useForm({ topic: sampleTopic(filter), payload: '{"temp":21.5}', qos: '0' });
   const body = useSettled({ rule, ...sample, qos: Number(sample.qos) as Qos });
-  const { value, error } = useData('POST /rules/test', { body });
+  const load = async () => (await call('POST /rules/test', { body })).data;
+  const { value, error } = useLoaded(load, JSON.stringify([body, version]));
   return (
     <div class="tester">
       <div class="fields">
@@ -117,7 +128,7 @@ export function RuleTrial({ rule, from }: { readonly rule: Subject; readonly fro
         <Failed error={error} />
         {error === null && value !== null && 'outcome' in value && <Outcome outcome={value} />}
       </div>
-      <Live rule={rule} />
+      <Live rule={rule} version={version} />
     </div>
   );
 }

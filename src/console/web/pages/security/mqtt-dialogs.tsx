@@ -2,20 +2,24 @@
 
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
+import type { ApiProblem } from '../../../../admin/admin.ts';
 import type { AclJson, MqttGroupJson, MqttRoleJson, MqttUserJson } from '../../../../admin/api/accounts.ts';
-import { ApiError, type InputOf } from '../../../../admin/client.ts';
+import type { InputOf } from '../../../../admin/client.ts';
 import { namesOf, usesOf } from '../../lib/accounts.ts';
 import { call } from '../../lib/api.ts';
+import { problemsAt, problemsBeside } from '../../lib/block.ts';
 import { type Binding, bindForm, useForm } from '../../lib/form.ts';
+import { refuseStale } from '../../lib/stale.ts';
 import { t } from '../../lib/words.ts';
 import { type Closing, FormDialog, SecretField } from '../../ui/form.tsx';
-import { Button, Check, IconButton, SelectField, TextField } from '../../ui/parts.tsx';
+import { Alert, Button, Check, IconButton, SelectField, TextField } from '../../ui/parts.tsx';
 
 interface FrameProps extends Closing {
   readonly title: string;
   /** Undefined for a new entry, whose name is typed in. */
   readonly name: string | undefined;
   readonly wide?: boolean;
+  readonly onProblems?: (problems: readonly ApiProblem[]) => void;
   readonly send: (name: string) => Promise<unknown>;
   readonly children: ComponentChildren;
 }
@@ -47,7 +51,7 @@ export function MqttUserDialog({ user, ...closing }: Closing & { readonly user: 
   });
   const { password, clientId, roles, groups, enabled } = values;
   const send = (name: string): Promise<unknown> =>
-    put('users', name, user === null, {
+    put('users', name, user, {
       ...(password === '' ? {} : { password }),
       ...(clientId === (user?.clientid ?? '') ? {} : { clientid: clientId.trim() }),
       roles: usesOf(roles, 'rolename', user?.roles),
@@ -80,7 +84,7 @@ export function MqttGroupDialog({ group, ...closing }: Closing & { readonly grou
     members: namesOf(group?.clients).join('\n'),
   });
   const send = (name: string): Promise<unknown> =>
-    put('groups', name, group === null, {
+    put('groups', name, group, {
       roles: usesOf(values.roles, 'rolename', group?.roles),
       clients: usesOf(values.members, 'username', group?.clients),
     });
@@ -116,15 +120,21 @@ interface AclText extends Omit<AclJson, 'priority'> {
 function AclFields({
   acl,
   index,
+  problems,
   onAcl,
   onRemove,
 }: {
   readonly acl: AclText;
   readonly index: number;
+  readonly problems: readonly ApiProblem[];
   readonly onAcl: (acl: AclText) => void;
   readonly onRemove: () => void;
 }) {
-  const { field, set } = bindForm(acl, onAcl);
+  const { field, set } = bindForm(
+    acl,
+    onAcl,
+    new Map(problems.map(({ pointer, message }) => [pointer.slice(1), message])),
+  );
   return (
     <fieldset class="rule">
       <legend>{t('Right {n}', { n: index + 1 })}</legend>
@@ -159,12 +169,14 @@ export function MqttRoleDialog({ role, ...closing }: Closing & { readonly role: 
   const [acls, setAcls] = useState<readonly AclText[]>(
     (role?.acls ?? [EMPTY_ACL]).map((acl) => ({ ...acl, priority: String(acl.priority ?? '') })),
   );
+  const [problems, setProblems] = useState<readonly ApiProblem[]>([]);
   const send = (name: string): Promise<unknown> =>
-    put('roles', name, role === null, {
+    put('roles', name, role, {
       acls: acls.map(({ priority, topic, ...acl }) => ({
         ...acl,
         topic: topic.trim(),
-        ...(/^-?\d+$/.test(priority.trim()) ? { priority: Number(priority) } : {}),
+        // The gateway refuses null, as which JSON has NaN.
+        ...(priority.trim() === '' ? {} : { priority: Number(priority) }),
       })),
     });
   return (
@@ -172,6 +184,7 @@ export function MqttRoleDialog({ role, ...closing }: Closing & { readonly role: 
       title={role === null ? t('Add a role') : t('Role {n}', { n: role.rolename })}
       name={role?.rolename}
       send={send}
+      onProblems={setProblems}
       wide
       {...closing}
     >
@@ -180,6 +193,7 @@ export function MqttRoleDialog({ role, ...closing }: Closing & { readonly role: 
           key={i}
           acl={acl}
           index={i}
+          problems={problemsAt(problems, `acls.${i}`)}
           onAcl={(next) => setAcls(acls.map((old, other) => (other === i ? next : old)))}
           onRemove={() => setAcls(acls.filter((_, other) => other !== i))}
         />
@@ -187,24 +201,22 @@ export function MqttRoleDialog({ role, ...closing }: Closing & { readonly role: 
       <Button icon="plus" onClick={() => setAcls([...acls, EMPTY_ACL])}>
         {t('Add a right')}
       </Button>
+      <Alert>{problemsBeside(problems, ['acls']).at(0)?.message}</Alert>
     </Frame>
   );
 }
 
-/** PUT also overwrites, so a new entry is looked up first: the list on the page may be filtered or cut short. */
-async function put<Kind extends 'users' | 'groups' | 'roles'>(
+/** @param seen the entry as the page has it; null for a new one */
+export async function put<Kind extends 'users' | 'groups' | 'roles'>(
   kind: Kind,
   name: string,
-  isNew: boolean,
+  seen: object | null,
   body: InputOf<`PUT /mqtt/${Kind}/{name}`>['body'],
 ): Promise<void> {
   const path = `/mqtt/${kind as 'users'}/{name}` as const;
-  const found = isNew ? await call(`GET ${path}`, { name }).catch(unlessMissing) : null;
-  if (found !== null) throw new Error(t('This name is taken.'));
+  await refuseStale(
+    seen,
+    call(`GET ${path}`, { name }).then(({ data }) => data),
+  );
   await call(`PUT ${path}`, { name, body: body as object });
-}
-
-function unlessMissing(error: unknown): null {
-  if (error instanceof ApiError && error.id === 'account') return null;
-  throw error;
 }

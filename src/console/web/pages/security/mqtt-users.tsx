@@ -1,6 +1,6 @@
 // MQTT users page: users, groups, roles and default access. Admins only. Requires auth.dynamic_security, and offers
 // to switch that on.
-import { useState } from 'preact/hooks';
+import { useEffect, useState } from 'preact/hooks';
 import type { AssignmentJson, MqttGroupJson, MqttRoleJson, MqttUserJson } from '../../../../admin/api/accounts.ts';
 import { ApiError } from '../../../../admin/client.ts';
 import { namesOf } from '../../lib/accounts.ts';
@@ -9,16 +9,17 @@ import { useData, useLoaded } from '../../lib/live.ts';
 import { t } from '../../lib/words.ts';
 import { SwitchOn } from '../../ui/changes.tsx';
 import { type Closing, ConfirmRemove } from '../../ui/form.tsx';
+import { Pager } from '../../ui/pager.tsx';
 import { Badge, Button, Choice, Failed, IconButton, Panel, SearchBox, Switch } from '../../ui/parts.tsx';
 import { Table, type TableColumn } from '../../ui/table.tsx';
 import { attempt } from '../../ui/toast.tsx';
-import { aclWords, MqttGroupDialog, MqttRoleDialog, MqttUserDialog } from './mqtt-dialogs.tsx';
+import { aclWords, MqttGroupDialog, MqttRoleDialog, MqttUserDialog, put } from './mqtt-dialogs.tsx';
 
 type Kind = 'users' | 'groups' | 'roles';
 /** Which members it has depends on its kind. */
 type Row = Partial<MqttUserJson & MqttGroupJson & MqttRoleJson>;
 
-const DRAWN = 200;
+const PAGE = 100;
 
 function nameOf(row: Row): string {
   return row.username ?? row.groupname ?? row.rolename ?? '';
@@ -35,6 +36,7 @@ function rightsCell({ acls = [] }: Row) {
       {acls.map((acl, i) => (
         <li key={i}>
           <Badge state={acl.allow ? 'allowed' : 'denied'} /> {aclWords()[acl.acltype]} <code>{acl.topic}</code>
+          {Boolean(acl.priority) && <span class="muted">{` · ${t('Priority')} ${acl.priority}`}</span>}
         </li>
       ))}
     </ul>
@@ -45,7 +47,7 @@ function LoginSwitch({ user, onChanged }: { readonly user: Row; readonly onChang
   const name = nameOf(user);
   const flip = (on: boolean): void => {
     const done = on ? t('{n} may log in.', { n: name }) : t('{n} may not log in.', { n: name });
-    void attempt(() => call('PUT /mqtt/users/{name}', { name, body: { disabled: !on } }), done).then(onChanged);
+    void attempt(() => put('users', name, user, { disabled: !on }), done).then(onChanged);
   };
   return <Switch label={t('{n} may log in', { n: name })} value={user.disabled !== true} onValue={flip} />;
 }
@@ -108,7 +110,11 @@ function NotConfigured({ onDone }: { readonly onDone: () => void }) {
     <Panel title={t('MQTT users are switched off')}>
       <p>{t('With auth.dynamic_security, users, groups and roles are managed here. Password files stay valid.')}</p>
       <p>{t('Clients without a login are then refused, unless auth.allow_anonymous is set.')}</p>
-      <SwitchOn label={t('Switch on MQTT users')} values={{ 'auth.dynamic_security.enable': true }} onDone={onDone} />
+      <SwitchOn
+        label={t('Switch on MQTT users')}
+        values={() => ({ 'auth.dynamic_security.enable': true })}
+        onDone={onDone}
+      />
     </Panel>
   );
 }
@@ -116,9 +122,12 @@ function NotConfigured({ onDone }: { readonly onDone: () => void }) {
 export function MqttUsersPage() {
   const [kind, setKind] = useState<Kind>('users');
   const [search, setSearch] = useState('');
+  const [page, setPage] = useState(1);
+  useEffect(() => setPage(1), [kind, search]);
   const list = useLoaded(
-    () => call(`GET /mqtt/${kind}`, { search, limit: DRAWN }).then(({ data: rows }) => ({ kind, rows })),
-    `${kind}/${search}`,
+    () =>
+      call(`GET /mqtt/${kind}`, { search, page, limit: PAGE }).then(({ data: rows, meta }) => ({ kind, rows, meta })),
+    `${kind}/${page}/${search}`,
     10_000,
   );
   const [editing, setEditing] = useState<{ row: Row | null } | null>(null);
@@ -150,6 +159,9 @@ export function MqttUsersPage() {
         />
         <SearchBox label={t('Part of a name')} value={search} onValue={setSearch} />
         <span class="spring" />
+        {list.value !== null && (list.value.meta.hasnext || page > 1) && (
+          <Pager meta={list.value.meta} onPage={setPage} />
+        )}
         <Button kind="primary" icon="plus" onClick={() => setEditing({ row: null })}>
           {added}
         </Button>

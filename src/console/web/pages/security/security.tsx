@@ -40,7 +40,8 @@ const EMPTY_QUESTION: Required<InputOf<'GET /access/explain'>> = {
 
 function Explain() {
   const { values, field } = useForm(EMPTY_QUESTION);
-  const { value: verdict, error, run } = useAction(async () => (await call('GET /access/explain', values)).data);
+  const ask = async () => (await call('GET /access/explain', values)).data;
+  const { value: verdict, error, run } = useAction(ask, values);
   return (
     <Panel title={t('Check a permission')}>
       <ActionForm onSend={run}>
@@ -174,6 +175,13 @@ function Rules({ auth }: { readonly auth: AuthConfig }) {
   );
 }
 
+const DRY_RUN = /\?dry_run=true$/;
+
+function outcomeCell({ status, path }: AuditEntry) {
+  if (status >= 400) return <Badge state="bad" text={`${t('refused')} (${status})`} />;
+  return DRY_RUN.test(path) ? <Badge state="off" text={t('only checked')} /> : <Badge state="good" text={t('done')} />;
+}
+
 function Audit() {
   const list = useData('GET /audit', {}, 5000);
   const title = t('Changes made in the console and through the API');
@@ -181,15 +189,20 @@ function Audit() {
     { title: t('Time'), cell: ({ time }) => date(time) },
     { title: t('User'), cell: ({ user }) => user },
     { title: t('Address'), look: 'muted', cell: ({ remote }) => remote },
-    { title: t('Call'), cell: ({ method, path }) => <code>{`${method} ${path}`}</code> },
-    {
-      title: t('Outcome'),
-      cell: ({ status }) => <Badge state={status < 400 ? 'good' : 'bad'} text={String(status)} />,
-    },
+    { title: t('Call'), cell: ({ method, path }) => <code>{`${method} ${path.replace(DRY_RUN, '')}`}</code> },
+    { title: t('Keys'), look: 'mono', cell: ({ keys = '–' }) => keys },
+    { title: t('Outcome'), cell: outcomeCell },
   ];
   return (
     <Panel title={title}>
-      <Table label={title} tall rows={list.value} columns={columns} empty={t('None since the gateway started.')} />
+      <Failed error={list.error} />
+      <Table
+        label={title}
+        tall
+        rows={list.value}
+        columns={columns}
+        empty={t('None yet. Without a store, this list begins anew at each start.')}
+      />
     </Panel>
   );
 }

@@ -9,11 +9,13 @@ import { problemsBeside } from '../../lib/block.ts';
 import { useForm } from '../../lib/form.ts';
 import { kept } from '../../lib/keep.ts';
 import { useReply } from '../../lib/live.ts';
+import { refuseStale } from '../../lib/stale.ts';
 import { t } from '../../lib/words.ts';
 import { type Closing, ConfirmRemove, FormDialog, SecretField } from '../../ui/form.tsx';
 import { Alert, Badge, Button, Failed, IconButton, Panel, SelectField, TextField } from '../../ui/parts.tsx';
 import { Table, type TableColumn } from '../../ui/table.tsx';
 import { tell } from '../../ui/toast.tsx';
+import { Unsettled } from '../../ui/unsettled.tsx';
 
 const TONES: Readonly<Record<Role, string>> = { viewer: 'off', operator: 'info', admin: 'good' };
 
@@ -38,9 +40,8 @@ function UserDialog({ user, ...closing }: Closing & { readonly user: WebUserJson
   );
   const name = values.name.trim();
   const save = async (): Promise<string> => {
-    // PUT also overwrites, so the name of a new user is looked up first.
-    if (user === null && (await call('GET /users')).data.some(({ username }) => username === name))
-      throw new Error(t('This name is taken.'));
+    const now = call('GET /users').then(({ data }) => data.find(({ username }) => username === name));
+    await refuseStale(user, now);
     const body = { role: values.role, password: values.password || undefined };
     tellUnsaved((await call('PUT /users/{name}', { name, keep: kept(), body })).data);
     return user === null ? t('User {n} added.', { n: name }) : t('User {n} changed.', { n: name });
@@ -79,7 +80,8 @@ function Note({ users }: { readonly users: ReplyOf<'GET /users'> }) {
 function nameCell({ username }: WebUserJson) {
   return (
     <>
-      {username} {username === me.get()?.username && <span class="muted">({t('you')})</span>}
+      {username} {username === me.get()?.username && <span class="muted">({t('you')})</span>}{' '}
+      <Unsettled path={['http_server', 'users', username]} />
     </>
   );
 }

@@ -1,15 +1,15 @@
-// What to write to 50-console.conf to keep an added or changed bridge. If the files have that bridge too, only the
-// differences are written, so that later edits of those files still count.
+// What to write to 50-console.conf to keep an edit of a bridge or rule. If the files have that block too, later edits
+// of those files should still count.
 import type { BridgeType } from '../../bridge/bridge.ts';
-import type { Tree } from '../../config/config.ts';
+import type { Loaded, Tree } from '../../config/config.ts';
 import { documentOf, toNode } from '../../config/documents.ts';
-import { difference, hidesFiles, keptText, leavesOf, same, valueAt, withoutNode } from '../../config/keep.ts';
+import { difference, flagNode, hidesFiles, keptText, leavesOf, same, valueAt, withoutNode } from '../../config/keep.ts';
 import { presetDefaults } from '../../config/schema/preset.ts';
 import { Sink } from '../../config/sink.ts';
 import { type BlockNode, type Node, nodeAt, textNode, withNode } from '../../config/text/node.ts';
 import { isTree } from '../../config/tree.ts';
 import { bridgePath } from '../bridging.ts';
-import type { EditPlan } from './edits.ts';
+import type { Edit, EditPlan } from './edits.ts';
 import type { LoadKept } from './kept.ts';
 
 export interface KeptBridge {
@@ -21,6 +21,7 @@ export interface KeptBridge {
   readonly wanted: Tree;
 }
 
+/** Writes only the differences from the files. */
 export function planBridge(bridge: KeptBridge, kept: BlockNode, load: LoadKept): EditPlan {
   const { type, name, node, wanted } = bridge;
   const path = bridgePath(type, name);
@@ -52,4 +53,44 @@ function withPresetOver(source: Node | undefined, { type, node, wanted }: KeptBr
   return defaults
     .filter(([key]) => !node.fields.has(key) && source !== undefined && nodeAt(source, [key]) !== undefined)
     .reduce((block, [key, text]) => withNode(block, [key], textNode(text, node.at)), node);
+}
+
+/** Lays the rule over that of the files, or replaces it where that would leave a key of theirs. */
+export function planRule(
+  path: readonly string[],
+  rule: { readonly node: Node; readonly tree: Tree },
+  kept: BlockNode,
+  load: LoadKept,
+): EditPlan {
+  const holds = (next: Loaded): boolean => same(valueAt(next.tree, path), rule.tree);
+  const over = withNode(kept, path, rule.node);
+  try {
+    if (holds(load([], keptText(over)))) return { tree: over, holds };
+  } catch {
+    // A key of the files does not go with the new ones.
+  }
+  return { tree: withNode(kept, path, { ...(rule.node as BlockNode), replaces: true }), holds };
+}
+
+/**
+ * A block that the files define stays, switched off.
+ * @param remaining the edit that leaves the block as a configuration has it
+ */
+export function planRemoval(
+  kind: 'bridge' | 'rule',
+  path: readonly string[],
+  kept: BlockNode,
+  load: LoadKept,
+  remaining: (next: Loaded) => Edit,
+): EditPlan {
+  const before = valueAt(load([], '').tree, path);
+  const tree = withoutNode(kept, path);
+  if (!isTree(before) || hidesFiles(kept, path))
+    return { tree, holds: (next) => valueAt(next.tree, path) === undefined };
+  return {
+    tree: withNode(tree, [...path, 'enable'], flagNode(false)),
+    holds: (next) => same(valueAt(next.tree, path), { ...before, enable: false }),
+    edit: remaining,
+    note: `other files define this ${kind}, so it cannot be removed: it is kept disabled`,
+  };
 }
