@@ -22,6 +22,7 @@ import {
 } from './drop-ins.ts';
 import { checkEffects } from './effects.ts';
 import { refuseForeign } from './foreign.ts';
+import { loginLeftovers } from './kept-logins.ts';
 import { bypassWarnings, lockOutcome } from './lock-outcome.ts';
 import { type KeptLeaf, type KeptSides, lockPath, meets, rulingsOn } from './locks.ts';
 import { misplacedKeys } from './misplaced.ts';
@@ -237,7 +238,14 @@ function readMain(main: Source, options: ReadOptions, into: Omit<Pass, 'commas'>
       };
       return paths.length === 0 ? tree : read(paths === 'all' ? '' : kept, leaveOut, { files: [], warnings: [] });
     };
-    return settleKept(leaves, without, options, into.warnings);
+    const idle = loginLeftovers(leaves, () => unlessInvalid(() => options.complete(without('all'), new Sink())));
+    const active = leaves.filter(({ path }) => !idle.includes(path));
+    return settleKept(
+      active,
+      (paths) => without(paths === 'all' ? paths : [...paths, ...idle]),
+      options,
+      into.warnings,
+    );
   } catch (error) {
     if (error instanceof ConfigError) throw new ConfigError([...error.problems, ...into.warnings]);
     throw error;

@@ -321,7 +321,7 @@ const TLS_ROWS: readonly Row[] = [
     [`${REP}.tls`]: SECURE_BRIDGE,
     'http_server.tls': WEB,
   }).flatMap(([block, server]): Row[] => {
-    const plain = `${server}, ${block} ${PEM}`;
+    const plain = `${server}, ${block} ${PEM} { verify_peer = off, fail_if_no_peer_cert = off }`;
     const verifying = `${plain}, ${block}.verify_peer = true`;
     return [
       [`${block}.fail_if_no_peer_cert`, verifying, FLAGS],

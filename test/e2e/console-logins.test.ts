@@ -40,7 +40,9 @@ describe.skipIf(missing !== null)(`console users${missing === null ? '' : `: ${m
 
   test('where MQTT needs a password, a console without users names the command that makes the first', async () => {
     const { page } = await given('auth.password.meter = secret');
-    await expect.poll(() => page.locator('main').innerText()).toContain('tidegate ctl user set admin --role admin');
+    await expect
+      .poll(() => page.locator('main').innerText())
+      .toContain('tidegate ctl user set admin --role admin --keep');
     await picture(page, 'first-user');
   });
 });

@@ -125,8 +125,7 @@ test('new devices find memory, and only as many sessions end as that takes', asy
 });
 
 test('another user may take the client id after seven days, and gets nothing of the session', async () => {
-  const users = '[{ username = ann, password = pw-ann }, { username = bob, password = pw-bob }]';
-  const { rig, abandon, days, connect } = await started(`auth.users = ${users}`);
+  const { rig, abandon, days, connect } = await started('auth.password { ann = pw-ann, bob = pw-bob }');
   await abandon('box', 'command', 'ann');
   rig.send('command', 'secret', 1);
   await days(6);

@@ -112,6 +112,48 @@ test.each([
   expect(readFileSync(`${site.folder}/tidegate.d/${name}`, 'utf8')).toBe(text);
 });
 
+test.each([
+  ['a password', '/users/eve', { password: 'new-password' }],
+  ['a password and a role', '/users/eve', { password: 'new-password', role: 'operator' }],
+])('%s that was saved unasked does not outlive its user in the file', async (_, where, body) => {
+  const { site, roleOf, ask } = await given();
+  await ask('PUT', where, body);
+  await site.start();
+  expect(await roleOf('eve:new-password')).not.toBe(401);
+  await site.start(ADMINS);
+  expect(await roleOf('eve:new-password')).toBe(401);
+  await ask('PUT', '/users/eve?keep=true', { password: 'third-password' });
+  await site.start();
+  expect(await roleOf('eve:third-password')).toBe('viewer');
+});
+
+test('saved logins neither keep a deleted http_server on nor stop a start', async () => {
+  const { site, ask } = await given();
+  await ask('DELETE', '/users/eve');
+  await ask('POST', '/config', { values: { 'http_server.password': 'new-password' } });
+  await site.start('listeners.tcp.bind = "127.0.0.1:0"');
+  expect(site.config.httpServer).toBeNull();
+});
+
+test('a trial that has mistyped the only admin leaves an admin, and no open console', async () => {
+  const named = (name: string): string => `${BASE}http_server.users.${name} { role = admin, password = root-password }`;
+  const { site, roleOf, ask } = await given(named('root'));
+  await site.reload(named('rot'), { confirmWithin: '1h' });
+  await ask('POST', '/reload/revert', undefined, 'rot:root-password');
+  const roles = () => Promise.all([undefined, 'root:root-password', 'rot:root-password'].map(roleOf));
+  expect(await roles()).toEqual([401, 401, 'admin']);
+  await site.start();
+  expect(await roles()).toEqual([401, 401, 'admin']);
+});
+
+test('a kept key that a start would refuse can be handed back', async () => {
+  const { site, ask } = await given();
+  mkdirSync(`${site.folder}/tidegate.d`);
+  site.write('tidegate.d/50-console.conf', 'auth.no_match = deny');
+  await ask('POST', '/config/patch', { unset: ['auth.no_match'] });
+  await expect(site.start()).resolves.toBeUndefined();
+});
+
 const STEP = fc.record({
   act: fc.constantFrom(
     ...['remove', 'remove', 'password', 'password', 'add', 'patch away', 'edit away'],

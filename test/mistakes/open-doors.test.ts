@@ -39,7 +39,7 @@ test.each([
   const ask = async () => {
     const publish = await box.http('/api/v4/mqtt/publish', { method: 'POST', headers, body });
     const others = await Promise.all(['/api/v4/retained', '/healthz'].map((path) => box.http(path, { headers })));
-    const hasAdvice = (await publish.text()).includes('tidegate ctl user set admin --role admin');
+    const hasAdvice = (await publish.text()).includes('tidegate ctl user set admin --role admin --keep');
     return [publish.status, ...others.map((one) => one.status), hasAdvice];
   };
   expect(await lasting(box, ask)).toEqual([status, status, 200, status === 401]);
@@ -48,7 +48,7 @@ test.each([
 test('a reload that adds passwords closes the console, and ctl goes on working, also with the file', async () => {
   const box = await new PackagedBox().start();
   box.edit(USERS);
-  expect(await box.ctl('reload')).toMatch(/warning .*nobody can log in to the console; .*ctl user set/);
+  expect(await box.ctl('reload')).toMatch(/warning .*its \/metrics admit nobody; .*ctl user set/);
   expect((await box.http('/api/v4/retained')).status).toBe(401);
   expect(await box.ctl(`-c ${box.file} config auth.allow_anonymous`)).toContain('false');
 });

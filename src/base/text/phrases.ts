@@ -165,7 +165,7 @@ export const PHRASES = {
   anybodyReachable: 'anybody who reaches a listener that is not on loopback can connect',
   anybodyHere: 'anybody who reaches this listener can connect',
   adminFirst: 'the console would then need a login; first add an admin on its page Security',
-  firstUser: 'make the first user with: tidegate ctl user set admin --role admin',
+  firstUser: 'make the first user with: tidegate ctl user set admin --role admin --keep',
   keysOverHttp: 'keys come over http: an attacker on the network can replace them and sign any token',
   ldapInClear: 'passwords are sent unencrypted: anyone on the network path can read them',
   httpInClear: 'passwords cross the network in clear; a tls block or loopback is safer',

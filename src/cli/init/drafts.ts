@@ -28,7 +28,7 @@ const HEAD = `# All keys with descriptions and defaults: docs/reference/config.m
 
 const CONSOLE = `
 # The console and the REST API: http://127.0.0.1:8081. Without users, it is as open as MQTT, and local only.
-# Make the first user with "tidegate ctl user set admin --role admin"; see docs/guides/rest-api.md, "Users".
+# Make the first user with "tidegate ctl user set admin --role admin --keep"; see docs/guides/rest-api.md, "Users".
 http_server { ip_addr = "127.0.0.1", port = 8081 }
 `;
 

@@ -42,7 +42,7 @@ import { buildTables } from './tables.ts';
 import { buildQuotas, buildTopics, buildValidation } from './topics.ts';
 import { address } from './values.ts';
 
-const NO_USER = `there is none, so nobody can log in to the console; ${PHRASES.firstUser}`;
+const NO_USER = `there is none, so the console, the REST API and its /metrics admit nobody; ${PHRASES.firstUser}`;
 
 export function buildConfig(root: CheckedRoot, hasEnv: HasEnv, sink: Sink): Config {
   const open = buildListeners(root, sink);

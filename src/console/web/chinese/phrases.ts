@@ -155,7 +155,7 @@ export const CHINESE_PHRASES: Readonly<Partial<Record<PhraseId, string>>> = {
   anybodyReachable: '任何能访问非回环监听器的人都可以连接',
   anybodyHere: '任何能访问此监听器的人都可以连接',
   adminFirst: '此后控制台将需要登录；请先在“安全”页面添加一名管理员',
-  firstUser: '请用以下命令创建第一个用户：tidegate ctl user set admin --role admin',
+  firstUser: '请用以下命令创建第一个用户：tidegate ctl user set admin --role admin --keep',
   keysOverHttp: '密钥通过 http 获取：网络上的攻击者可以替换密钥并签发任意令牌',
   ldapInClear: '密码未加密发送：网络路径上的任何人都能读取',
   httpInClear: '密码以明文经过网络；使用 tls 配置块或回环地址更安全',

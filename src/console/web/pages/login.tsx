@@ -52,7 +52,7 @@ export function LoginPage({ again = false }: { readonly again?: boolean }) {
           {isEmpty && (
             <p class="note">
               {t('This console has no user yet. Make the first one on its own machine:')}{' '}
-              <code>tidegate ctl user set admin --role admin</code>
+              <code>tidegate ctl user set admin --role admin --keep</code>
             </p>
           )}
           {token === null ? (

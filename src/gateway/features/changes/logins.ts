@@ -5,7 +5,8 @@
 import { ROLES } from '../../../admin/admin.ts';
 import type { Loaded, Tree, TreeValue } from '../../../config/config.ts';
 import { flagNode, keptText, NULL_NODE, readKept, same, valueAt, withValue } from '../../../config/keep.ts';
-import { textNode, withNode } from '../../../config/text/node.ts';
+import { AMENDS } from '../../../config/kept-logins.ts';
+import { nodeAt, textNode, withNode } from '../../../config/text/node.ts';
 import { isTree } from '../../../config/tree.ts';
 import type { Revision } from '../../manage/edits.ts';
 import type { LoadKept } from '../../manage/kept.ts';
@@ -20,6 +21,8 @@ const MAIN_USER: readonly Path[] = [
   ['http_server', 'username'],
   ['http_server', 'password'],
 ];
+
+const ADMIN = ROLES.indexOf('admin');
 
 interface Login {
   readonly username: string;
@@ -60,9 +63,15 @@ export function isLoginKey(key: Path): boolean {
   return isAmong(key, [USERS, ...MAIN_USER]);
 }
 
-/** Those of `paths` at which `old` would let somebody in again whom `running` does not. */
+/**
+ * Those of `paths` at which `old` would let somebody in again whom `running` does not. If `old` has no other
+ * admin, those of `running` are among them, as after a user's name was mistyped.
+ */
 export function readmitted(old: Tree, running: Tree, paths: readonly Path[]): Path[] {
-  return revokedLogins(old, running).filter((path) => isAmong(path, paths));
+  const found = revokedLogins(old, running).filter((path) => isAmong(path, paths));
+  const adminsOf = (tree: Tree): Path[] => loginsOf(tree).flatMap((one) => (one.rank === ADMIN ? one.paths : []));
+  const isLast = found.length > 0 && adminsOf(withValuesOf(old, running, found)).length === 0;
+  return isLast ? [...found, ...adminsOf(running).filter((path) => !isAmong(path, found))] : found;
 }
 
 export function withValuesOf(tree: Tree, source: Tree, paths: readonly Path[]): Tree {
@@ -115,7 +124,10 @@ export function savedLogins(
   const due = [...readmitted(tree, running, paths), ...wanted];
   if (due.length === 0) return text;
   let kept = readKept('', text);
-  for (const [key, value] of due.flatMap((path) => valuesAt(running, path))) {
+  const isOfFiles = (path: Path): boolean =>
+    isAmong(path, [USERS]) && isTree(valueAt(tree, path)) && nodeAt(kept, [...path, 'password']) === undefined;
+  const marks = due.filter(isOfFiles).map((path): [Path, TreeValue] => [[...path, AMENDS], true]);
+  for (const [key, value] of [...due.flatMap((path) => valuesAt(running, path)), ...marks]) {
     if (same(valueAt(tree, key), value)) continue;
     const node = typeof value === 'boolean' ? flagNode(value) : value ? textNode(String(value), kept.at) : NULL_NODE;
     kept = withNode(openedFor(kept, key, load), key, node);

@@ -66,7 +66,7 @@ export async function patched(
     else missing.push(key);
     tree = withoutNode(tree, path);
   }
-  const trees = [running.loaded.tree, load([], keptText(kept)).tree];
+  const trees = [running.loaded.tree, keptOutcome(keptText(kept), load) ?? running.loaded.tree];
   const leaves = asked.filter(({ path, node }) => {
     if (!isNull(node) || nodeAt(kept, path) || trees.some((one) => valueAt(one, path) !== undefined)) return true;
     // In a block that is switched off, every key has its default.
@@ -93,6 +93,16 @@ export async function patched(
   for (const list of LOGIN_LISTS)
     for (const path of removedLogins(list, kept, trees[1], result.tree)) tree = withNode(tree, path, NULL_NODE);
   return { tree, paths: [...paths, ...leaves.map(({ path }) => path)], missing };
+}
+
+/** What a start would make of these kept changes; null if it would refuse them, which a patch may be about to mend. */
+export function keptOutcome(text: string | undefined, load: LoadKept): Tree | null {
+  try {
+    return load([], text).tree;
+  } catch (error) {
+    if (error instanceof ConfigError) return null;
+    throw error;
+  }
 }
 
 /** To hand back a login that the files lack is a revocation. It must stay on record for checkRevocations(). */

@@ -12,7 +12,7 @@ import { type BlockNode, formatPath, withNode } from '../../../config/text/node.
 import { typedNode } from '../../../config/typed-value.ts';
 import { type EditRequest, edited, overridesOf, type Revision } from '../../manage/edits.ts';
 import type { LoadKept } from '../../manage/kept.ts';
-import { checkRevocations, overlap, patched, refuseLocked, replaced } from './patch.ts';
+import { checkRevocations, keptOutcome, overlap, patched, refuseLocked, replaced } from './patch.ts';
 import { openedFor } from './removed-blocks.ts';
 
 const OVERRULED = 'the environment, --set or a later file of tidegate.d overrides it: it would not survive a restart';
@@ -125,7 +125,7 @@ export async function proposePatch(
   const kept = keptText(tree);
   const next = current.read(set, edits, kept);
   if (exact) checkRevocations(keptTree(current), revision, next, load);
-  const upToDate = kept === keptText(keptTree(current)) || same(load([], revision.kept).tree, load([], kept).tree);
+  const upToDate = kept === keptText(keptTree(current)) || same(keptOutcome(revision.kept, load), load([], kept).tree);
   // A kept key that has the value of the file still hides a later edit of that file.
   const isExact = !exact || keptForm(keptTree(current)) === keptForm(readKept('', kept));
   const isDone = upToDate && isExact && diffConfig(revision.loaded, next.loaded).length === 0;
