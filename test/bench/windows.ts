@@ -18,7 +18,7 @@ const DEVICES = 100;
 /** Of each device. 20 is what most client libraries allow. */
 const IN_FLIGHT = 20;
 /** For each device. The first ones also make all series. */
-const [WARM_UP_READINGS, READINGS] = [1000, 2000];
+const [WARM_UP_READINGS, READINGS] = [2000, 3000];
 const MANY_SERIES = 100_000;
 /** Long enough for a reading of each of them. */
 const CLOSING_SECONDS = 20;

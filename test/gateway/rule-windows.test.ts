@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { booksOf } from '../../src/admin/api/books.ts';
 import { QUOTA_EXCEEDED } from '../../src/mqtt/reason.ts';
 import { Plant, upTo } from '../harness/plant.ts';
-import { Device } from '../search/model/flows/device.ts';
+import { Device, type Outgoing } from '../search/model/flows/device.ts';
 
 const MINUTE = 60_000;
 const SUM = 'rules.sum { from = "in/+", window = 1m, to = "out/{1}", set = { sum = sum } }';
@@ -150,6 +150,22 @@ test('a crash between any two commits neither loses a window nor queues it twice
     );
     await plant.crash();
   }
+});
+
+test.each([SUM, SLOW])('a reading is acknowledged only when it is stored: %s', async (rule) => {
+  const plant = await Plant.with(rule);
+  const meter = await plant.join('meter');
+  await plant.publish(meter, 'in/a', 1);
+  const steps: (() => void)[] = [];
+  plant.disk.inTurn = (_, step) => steps.push(step);
+  const reading: Outgoing = { topic: 'in/a', payload: '2', qos: 1, retain: false };
+  meter.publish([reading]);
+  await plant.run(5000);
+  expect(reading.answer).toBeUndefined();
+  plant.disk.inTurn = (_, step) => step();
+  for (const step of steps) step();
+  await plant.run(100);
+  expect(reading.answer).toBe(0);
 });
 
 test('a result leaves only when the closing of its window is stored', async () => {

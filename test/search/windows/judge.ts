@@ -5,6 +5,9 @@ import type { Copy, Outgoing } from '../model/flows/device.ts';
 export const BASE = 8;
 export const WINDOW_MS = 10_000;
 
+export const RULES = ['timed', 'arrival', 'second', 'slow'] as const;
+export type RuleName = (typeof RULES)[number];
+
 export interface SentReading {
   readonly meter: number;
   readonly number: number;
@@ -19,12 +22,13 @@ export interface SentReading {
 export interface Observed {
   readonly readings: readonly SentReading[];
   readonly results: readonly Copy[];
+  readonly rules: readonly RuleName[];
   readonly resultQos: 1 | 2;
   readonly mayRepeatStart: boolean;
 }
 
 type Result = Record<'start' | 'count' | 'sum' | 'min' | 'max' | 'last', number>;
-type Rule = 'timed' | 'arrival' | 'second';
+type Rule = Exclude<RuleName, 'slow'>;
 
 export function isAcknowledged({ message }: SentReading): boolean {
   return message.qos > 0 && message.answer !== undefined && message.answer < 0x80;
@@ -93,14 +97,14 @@ function* judgeThrottle(meter: number, { readings, results }: Observed): Iterabl
       topic === `out/slow/${meter}` && repeats.every(({ message }) => message.payload !== payload),
   );
   if (!(JSON.parse(last?.payload ?? '{}').v >= BASE ** owed.number))
-    yield `slow/${meter}: ends on ${last?.payload}, not on ${owed.message.payload}`;
+    yield `ends on ${last?.payload}, not on ${owed.message.payload}`;
 }
 
 export function judge(observed: Observed): string[] {
-  return [...new Set(observed.readings.map(({ meter }) => meter))].flatMap((meter) => [
-    ...(['timed', 'arrival', 'second'] as const).flatMap((rule) =>
-      [...judgeSeries(rule, meter, observed)].map((fault) => `${rule}/${meter}: ${fault}`),
-    ),
-    ...judgeThrottle(meter, observed),
-  ]);
+  return [...new Set(observed.readings.map(({ meter }) => meter))].flatMap((meter) =>
+    observed.rules.flatMap((rule) => {
+      const faults = rule === 'slow' ? judgeThrottle(meter, observed) : judgeSeries(rule, meter, observed);
+      return [...faults].map((fault) => `${rule}/${meter}: ${fault}`);
+    }),
+  );
 }

@@ -5,7 +5,7 @@ import type { Qos } from '../../../src/mqtt/packet.ts';
 import { Plant, upTo } from '../../harness/plant.ts';
 import { Random } from '../../harness/random.ts';
 import { Device, type Outgoing } from '../model/flows/device.ts';
-import { BASE, type Observed, type SentReading, WINDOW_MS } from './judge.ts';
+import { BASE, type Observed, RULES, type RuleName, type SentReading, WINDOW_MS } from './judge.ts';
 
 const METERS = 3;
 /** More readings of a series would not fit into the digits of a sum. */
@@ -22,7 +22,10 @@ class Story {
   readonly resultQos: 1 | 2;
   /** Whether it may do what closes windows early: change `value`, or set the clock back by more than a window. */
   readonly isRough: boolean;
+  /** One rule's commit would hide that another does not wait for its own, so most stories have only some. */
+  readonly rules: readonly RuleName[];
   private readonly random: Random;
+  private readonly commitMs: number;
   private readonly meters = upTo(METERS).map(() => new Device(5, 'server'));
   private readonly isDeskAway: boolean;
   private readonly timesMs: number[];
@@ -35,6 +38,14 @@ class Story {
     this.resultQos = this.random.pick([1, 2] as const);
     this.isRough = this.random.below(3) === 0;
     this.isDeskAway = this.random.below(3) === 0;
+    this.rules = this.random.pick<readonly RuleName[]>([
+      RULES,
+      ['timed'],
+      ['arrival'],
+      ['arrival', 'second'],
+      ['slow'],
+    ]);
+    this.commitMs = this.random.pick([0, 10, 400]);
     // The first meter begins with the buffer of an outage.
     this.timesMs = upTo(METERS).map((meter) => this.plant.clock.now() - (meter === 0 ? 120_000 : 0));
   }
@@ -44,7 +55,9 @@ class Story {
     this.write();
     await plant.start();
     await this.connectDesk();
-    if (this.isDeskAway) await plant.leave(this.desk);
+    await plant.run(1000);
+    if (this.commitMs > 0) plant.disk.inTurn = (_, step) => plant.clock.after(this.commitMs, step);
+    if (this.isDeskAway) plant.hangUp(this.desk);
     await this.connect();
     const faults = [this.kill, this.cutPower, this.restart, this.reload, this.setClock, this.failDisk];
     for (const _ of upTo(STEPS)) {
@@ -69,11 +82,13 @@ class Story {
     const set = `{ start = "millis(start)", count = count, sum = sum, min = min, max = max, last = last }`;
     const common = `window = ${WINDOW_MS}ms, set = ${set}, max_values = ${100 + this.revision}`;
     const ofMeters = `${common}, from = "in/+", qos = ${this.resultQos}`;
-    this.plant.write(`
-      rules.timed { ${ofMeters}, value = "${this.value}", time = "payload.t", wait = ${WAIT_MS}ms, to = "out/timed/{1}" }
-      rules.arrival { ${ofMeters}, each = "{'v': ${this.value}}", to = "out/arrival/{1}" }
-      rules.second { ${common}, from = "out/arrival/+", qos = 2, value = "payload.sum", to = "out/second/{1}" }
-      rules.slow { from = "in/+", throttle = 7s, qos = 1, to = "out/slow/{1}", max_values = ${100 + this.revision} }`);
+    const keys: Record<RuleName, string> = {
+      timed: `${ofMeters}, value = "${this.value}", time = "payload.t", wait = ${WAIT_MS}ms`,
+      arrival: `${ofMeters}, each = "{'v': ${this.value}}"`,
+      second: `${common}, from = "out/arrival/+", qos = 2, value = "payload.sum"`,
+      slow: `from = "in/+", throttle = 7s, qos = 1, max_values = ${100 + this.revision}`,
+    };
+    this.plant.write(this.rules.map((name) => `rules.${name} { ${keys[name]}, to = "out/${name}/{1}" }`).join('\n'));
   }
 
   private send(): void {
@@ -111,6 +126,8 @@ class Story {
     for (const [meter, device] of this.meters.entries())
       if (!device.connected) await this.plant.rejoin(device, `meter${meter}`);
     if (!this.isDeskAway && !this.desk.connected) await this.connectDesk();
+    // A device keeps its session only if it has had its CONNACK.
+    while (this.meters.some(({ ready }) => !ready)) await this.plant.run(100);
   }
 
   private hangUp(): void {
@@ -121,6 +138,7 @@ class Story {
   /** The disk finishes the write that is under way. */
   private async kill(): Promise<void> {
     this.hangUp();
+    this.plant.clock.advance(this.commitMs);
     for (const _ of upTo(3)) await turn();
     await this.plant.crash();
     await this.startAfter([0, 2000]);
@@ -186,6 +204,6 @@ export async function play(seed: number): Promise<Observed & { readonly steps: r
     await story.plant.crash();
     story.plant.disk.close();
   }
-  const { readings, desk, resultQos, isRough, steps } = story;
-  return { readings, results: desk.received, resultQos, mayRepeatStart: isRough, steps };
+  const { readings, desk, resultQos, isRough, rules, steps } = story;
+  return { readings, results: desk.received, resultQos, mayRepeatStart: isRough, rules, steps };
 }

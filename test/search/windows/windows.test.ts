@@ -4,16 +4,17 @@ import { upTo } from '../../harness/plant.ts';
 import { isAcknowledged, judge } from './judge.ts';
 import { play } from './play.ts';
 
-test.each(upTo(20))('an acknowledged reading is in exactly one window, which is sent once: seed %i', async (seed) => {
+test.each(upTo(40))('an acknowledged reading is in exactly one window, which is sent once: seed %i', async (seed) => {
   const observed = await play(seed + 1);
   expect(observed.readings.filter(isAcknowledged).length).toBeGreaterThan(5);
   expect(judge(observed)).toEqual([]);
 });
 
 test('the judge notices a window that is missing, and one that comes twice', async () => {
-  const observed = { ...(await play(1)), resultQos: 2 } as const;
+  let observed = await play(1);
+  for (let seed = 2; !observed.rules.includes('arrival'); seed++) observed = await play(seed);
   const { results } = observed;
   const others = results.filter(({ topic }) => topic !== 'out/arrival/0');
   expect(judge({ ...observed, results: others }).join()).toMatch(/arrival\/0: .* counts 0 times/);
-  expect(judge({ ...observed, results: [...results, ...results] }).join()).toMatch(/counts 2 times/);
+  expect(judge({ ...observed, resultQos: 2, results: [...results, ...results] }).join()).toMatch(/counts 2 times/);
 });
