@@ -17,7 +17,7 @@ import { Server } from './server.ts';
 const DEVICES = 100;
 /** Of each device. 20 is what most client libraries allow. */
 const IN_FLIGHT = 20;
-/** For each device. The first ones also make all series. */
+/** For each device. The first ones also make all series, and let the heap reach its size. */
 const [WARM_UP_READINGS, READINGS] = [2000, 3000];
 const MANY_SERIES = 100_000;
 /** Long enough for a reading of each of them. */
