@@ -63,7 +63,7 @@ const USERS = `${OPEN}, auth.password.ann = pw-ann`;
 const BOTH = `${USERS}, auth.allow_anonymous = true`;
 const WEB = `${OPEN}, http_server.port = 0`;
 const ADMIN = `${WEB}, http_server { username = ann, password = pw-ann }`;
-const JWT = `${OPEN}, auth.jwt.secret = ${SECRET}`;
+const JWT = `${OPEN}, auth.jwt { secret = ${SECRET}, audience = a }`;
 const PROXY = 'proxy.x { bind = "127.0.0.1:0", default = local }';
 const REP = 'bridges.nng.rep.x';
 const BRIDGE = `listeners {}, ${REP} { enable = true, rep_url = "tcp://127.0.0.1:0", topics = [a, b], publish = on }`;
@@ -104,9 +104,9 @@ beforeAll(async () => {
     );
   const exp = 2 ** 32;
   TOKENS.token = await token({ exp, aud: 'a', iss: 'a' });
-  TOKENS.endless = await token({});
+  TOKENS.endless = await token({ aud: 'a' });
   TOKENS.foreign = await token({ exp }, OTHER_SECRET);
-  TOKENS.expired = await token({ exp: Math.floor(Date.now() / 1000) - 60 });
+  TOKENS.expired = await token({ aud: 'a', exp: Math.floor(Date.now() / 1000) - 60 });
   for (const name of ['a', 'b']) {
     const { publicKey, privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
     const sign = (iss: string) =>
@@ -197,11 +197,21 @@ const ROWS: readonly Row[] = [
   ['mqtt.clientid_prefix', OPEN, ['an', '""', 'null']],
   ['auth.password.guest', USERS, ['pw-guest', 'null']],
   ['auth.password.ann', OPEN, ['pw-ann', 'other', 'null'], 'swaps'],
-  ['auth.no_match', `${OPEN}, auth.acl.rules = [${rule('allow', 'a')}]`, ['DENY', 'Allow', 'null']],
+  [
+    'auth.no_match',
+    `${OPEN}, auth.acl.rules = [${rule('allow', 'a')}, ${rule('deny', 'c')}]`,
+    ['DENY', 'Allow', 'null'],
+  ],
   ['auth.acl.enable', `${OPEN}, auth.acl.rules = [${rule('deny', 'a')}]`, FLAGS],
-  ['auth.acl.rules', OPEN, [`[${rule('deny', 'a')}]`, `[${rule('deny', 'b')}, ${rule('deny', 'a')}]`, '[]']],
+  [
+    'auth.acl.rules',
+    `${OPEN}, auth { no_match = allow, acl.rules = [] }`,
+    [`[${rule('deny', 'a')}]`, `[${rule('deny', 'b')}, ${rule('deny', 'a')}]`, '[]'],
+  ],
   ['auth.dynamic_security', OPEN, ['{ enable = on }', 'null'], 'swaps'],
-  ...[USERS, OPEN].map((base): Row => ['auth.jwt', `${base}, auth.jwt = null`, [`{ secret = ${SECRET} }`, 'null']]),
+  ...[USERS, OPEN].map(
+    (base): Row => ['auth.jwt', `${base}, auth.jwt = null`, [`{ secret = ${SECRET}, audience = a }`, 'null']],
+  ),
   ['auth.jwt.secret', JWT, [SECRET, OTHER_SECRET], 'swaps'],
   ...['enable', 'require_expiry'].map((key): Row => [`auth.jwt.${key}`, `${USERS}, ${JWT}`, FLAGS]),
   ...['audience', 'issuer'].map((key): Row => [`auth.jwt.${key}`, JWT, ['a', 'b', 'null'], 'swaps']),
@@ -220,7 +230,7 @@ const ROWS: readonly Row[] = [
   ...['audience', 'issuer'].map(
     (key): Row => [
       `http_server.jwt.${key}`,
-      `${WEB}, http_server { auth_type = jwt, jwt.public.keyfile = ${file('a.pem')} }`,
+      `${WEB}, http_server { auth_type = jwt, jwt.public.keyfile = ${file('a.pem')}, jwt.audience = a }`,
       ['a', 'b', 'null'],
       'swaps',
     ],
@@ -252,8 +262,18 @@ const ROWS: readonly Row[] = [
   ),
   ['auth.limits.exempt', `${TWO_USERS}, auth.limits.per_address = 1`, ['[]', '["127.0.0.0/8"]']],
   ['auth.jwt.clock_tolerance', JWT, ['0', '5m']],
-  ['auth.jwt.keyfile', `${OPEN}, auth.jwt.keyfile = ${file('a.pem')}`, [file('a.pem'), file('b.pem')], 'swaps'],
-  ['auth.jwt.jwks_url', `${OPEN}, auth.jwt.jwks_url = "{http}/a"`, ['"{http}/a"', '"{http}/b"'], 'swaps'],
+  [
+    'auth.jwt.keyfile',
+    `${OPEN}, auth.jwt { keyfile = ${file('a.pem')}, audience = a }`,
+    [file('a.pem'), file('b.pem')],
+    'swaps',
+  ],
+  [
+    'auth.jwt.jwks_url',
+    `${OPEN}, auth.jwt { jwks_url = "{http}/a", audience = a }`,
+    ['"{http}/a"', '"{http}/b"'],
+    'swaps',
+  ],
   [
     'auth.jwt.issuer_discovery',
     `${JWT}, auth.jwt.issuer = "{http}/a"`,
@@ -421,11 +441,18 @@ describe('under a lock', () => {
   test('several keys together admit nobody unnoticed', { timeout: 600_000 }, async () => {
     const lines = ROWS.filter(([key]) => /^(?:auth|listeners).*(?:anonymous|password|more|no_match|rules)/.test(key));
     const some = fc.array(
-      fc.constantFrom(...lines.flatMap(([key, , values]) => values.map((one) => `${key} = ${one}`))),
+      fc.constantFrom(
+        ...lines
+          .flatMap(([key, , values]) => values.map((one) => `${key} = ${one}`))
+          .filter((line) => line !== 'auth.no_match = null'),
+      ),
       { minLength: 1, maxLength: 4 },
     );
     for (const [own, changes] of fc.sample(fc.tuple(some, some), { seed: 1, numRuns: rounds(4, 200) })) {
-      const [conf, change] = [[OPEN, ...own].join('\n'), changes.join('\n')];
+      const [conf, change] = [
+        [OPEN, 'auth { no_match = allow, acl.rules = [] }', ...own].join('\n'),
+        changes.join('\n'),
+      ];
       const [files, kept] = [await run(conf, ''), await run(conf, change)];
       const { admitted, named } = await run(`${conf}\n${LOCKS}`, change);
       for (const who of admitted) {

@@ -289,7 +289,7 @@ export const JWT = {
       'Absent = tokens with that claim are refused.',
     example: 'tidegate',
     when: ALWAYS,
-    access: OPTIONAL_CHECK,
+    access: RESTRICTION,
   }),
   require_expiry: flag({
     default: true,
