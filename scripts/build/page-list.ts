@@ -16,8 +16,8 @@ const TYPES: Readonly<Record<string, string>> = {
 /** Files with a content hash in their name. */
 const HASHED = /-[\w-]{8}\.(js|css|svg)$/;
 
-/** Writes pages.json; addresses begin with `prefix`, which stands for index.html. `moved`: former file to file. */
-export function writeList(folder: string, prefix: string, moved: Readonly<Record<string, string>> = {}): void {
+/** Writes pages.json; addresses begin with `prefix`, which stands for index.html. */
+export function writeList(folder: string, prefix: string): void {
   const rows: object[] = [];
   for (const name of readdirSync(folder, { recursive: true, encoding: 'utf8' }).sort()) {
     const file = name.split(path.sep).join('/');
@@ -33,8 +33,5 @@ export function writeList(folder: string, prefix: string, moved: Readonly<Record
     rows.push({ path: `${prefix}${file}`, ...row });
     if (file === 'index.html') rows.push({ path: prefix, ...row });
   }
-  // Relative, because a reverse proxy may serve the console below a path of its own.
-  for (const [from, to] of Object.entries(moved))
-    rows.push({ path: `${prefix}${from}`, location: path.posix.relative(path.posix.dirname(from), to) });
   writeFileSync(path.join(folder, 'pages.json'), JSON.stringify(rows, null, 2));
 }

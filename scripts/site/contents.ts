@@ -53,25 +53,3 @@ export const CHAPTERS: readonly Chapter[] = [
   { title: 'Contributing', pages: within('contributing', 'contributing architecture reliability') },
   { title: '中文', pages: ['zh/index', 'zh/*'] },
 ];
-
-/** Pages that have no successor of the same name. */
-const MERGED: Readonly<Record<string, string>> = {
-  'proxy-features': 'guides/proxy',
-  conformance: 'contributing/contributing',
-  'reference/conformance': 'contributing/contributing',
-};
-
-/** The address of each page without its folder, as 0.1.0 served them, and the page that it leads to. */
-export function formerNames(names: readonly string[]): Map<string, string> {
-  const former = new Map(Object.entries(MERGED));
-  const guides = /^(?:backup|central-broker|cloud|hardening|monitoring|standby|tls|upgrade|users)$/;
-  const references = /^(?:cli|config|errors|rest|sys)$/;
-  for (const name of names) {
-    const [folder, page] = name.split('/');
-    if (page === undefined) continue;
-    const prefix = guides.test(page) ? 'guide-' : references.test(page) ? 'reference-' : '';
-    if (folder !== 'zh') former.set(prefix + page, name);
-    else if (prefix !== '') former.set(`zh/${prefix}${page}`, name);
-  }
-  return former;
-}

@@ -10,7 +10,7 @@ import MiniSearch from 'minisearch';
 import { INDEX_OPTIONS, type Section } from '../../src/console/web/site/words.ts';
 import { writeList } from '../build/page-list.ts';
 import { copyShipped, shippedFiles } from '../build/shipped.ts';
-import { CHAPTERS, formerNames } from './contents.ts';
+import { CHAPTERS } from './contents.ts';
 import { type Heading, markdownOf, titleOf } from './markdown.ts';
 import { type Place, pageHtml } from './shell.ts';
 
@@ -91,8 +91,7 @@ export async function buildSite(folder: string): Promise<string[]> {
       cpSync(path.join(import.meta.dirname, name), path.join(fresh, name));
     writeFileSync(path.join(fresh, 'search.json'), searchIndex(all, headings));
     const inputs = await searchScript(fresh);
-    const moved = [...formerNames(all.map(({ name }) => name))].map(([from, to]) => [`${from}.html`, `${to}.html`]);
-    writeList(fresh, '/docs/', Object.fromEntries(moved));
+    writeList(fresh, '/docs/');
     rmSync(folder, { recursive: true, force: true });
     renameSync(fresh, folder);
     return inputs;

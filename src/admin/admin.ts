@@ -274,13 +274,9 @@ export interface PageFile {
   /** The gzipped body, for clients that accept it; absent if not smaller. */
   readonly gzip?: Uint8Array;
 }
-/** A page that has moved; `location` is relative to its former address. */
-export interface MovedPage {
-  readonly location: string;
-}
 /** The console pages by exact path ("/", "/assets/app.js"); file paths are never derived from a request. */
 export interface PageSource {
-  page(path: string): PageFile | MovedPage | undefined | Promise<PageFile | undefined>;
+  page(path: string): PageFile | undefined | Promise<PageFile | undefined>;
 }
 
 /** A broker's owner and standbys, as the database last reported them. */

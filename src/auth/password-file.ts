@@ -19,6 +19,7 @@ export interface PasswordFile {
 
 /** Maximum length of an MQTT string (MQTT 5.0 section 1.5.4). */
 const LONGEST_NAME_BYTES = 65535;
+const PLAIN = '`tidegate passwd -U FILE` hashes the passwords of a file';
 
 /** The first two fields of a line; the rest is ignored. Consecutive colons count as one separator. */
 function fields(line: string): [name: string, hash: string] {
@@ -38,7 +39,8 @@ export function parsePasswordFile(file: TextFile): PasswordFile {
     if (encoded === '') throw lineError(file.path, line, 'no password hash');
     if (Buffer.byteLength(name) > LONGEST_NAME_BYTES) throw lineError(file.path, line, 'the user name is too long');
     const hash = parseHash(encoded);
-    if (typeof hash === 'string') throw lineError(file.path, line, hash);
+    if (typeof hash === 'string')
+      throw lineError(file.path, line, encoded.startsWith('$') ? hash : `${hash}; ${PLAIN}`);
     const twin = users.get(name);
     if (twin !== undefined) throw lineError(file.path, line, `duplicate of the user on line ${twin.line}`);
     users.set(name, { hash, line });

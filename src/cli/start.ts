@@ -201,7 +201,7 @@ export async function start(options: StartOptions, io: Io, parts: StartParts): P
     const { kept, files } = firstLook(options, parts, load);
     if (kept === null || ![kept, savedPath(kept)].some(existsSync)) return await attempt(files ?? load());
     const { startOnFiles } = await import('../gateway/features/changes/fallback.ts');
-    return await startOnFiles(kept, files?.config.site?.name, load, attempt);
+    return await startOnFiles(kept, load, attempt);
   } finally {
     systemd?.stop();
     signals.off();

@@ -25,7 +25,6 @@ import {
 import { buildRule } from './build/rules.ts';
 import type { Tree, TreeValue } from './config.ts';
 import { checkEffects } from './effects.ts';
-import { plainRule, plainRuleNode } from './later-keys.ts';
 import type { RuleConfig } from './rules.ts';
 import type { Key } from './schema/key.ts';
 import { NNG_PAIR, NNG_PUB, NNG_PULL, NNG_PUSH, NNG_REP, NNG_REQ, NNG_SUB } from './schema/nng.ts';
@@ -121,13 +120,12 @@ function inSeconds(ms: number): string {
 
 /** Like documentOf(), for a rule. */
 export function ruleDocument(tree: Tree): Tree {
-  return withUnits(RULE, plainRule(tree), false, inSeconds) as Tree;
+  return withUnits(RULE, tree, false, inSeconds) as Tree;
 }
 
 /** A rule of the gateway. */
 export function readRule(name: string, document: Tree): Read<RuleConfig> {
-  const rule = read(RULE, document, null, (block, sink) => buildRule(name, block, sink));
-  return rule.ok ? { ...rule, node: plainRuleNode(rule.node, rule.tree) } : rule;
+  return read(RULE, document, null, (block, sink) => buildRule(name, block, sink));
 }
 
 /** One rule of a pub bridge, for a dry run. Pointers are relative to the rule. */

@@ -44,15 +44,6 @@ export function readKept(path: string, text?: string): BlockNode {
   throw syntaxError({ file: path, line: 1, column: 1 }, message);
 }
 
-/** Whether the gateway could have written this text, as opposed to a person. */
-export function isKeptText(text: string): boolean {
-  try {
-    return keptText(readKept('', text)) === text;
-  } catch {
-    return false;
-  }
-}
-
 /** The values, lists and empty blocks below a node. A block that replaces another begins with its null. */
 export function leavesOf(node: Node, path: readonly string[] = []): { path: readonly string[]; node: Node }[] {
   const reset = node.kind === 'block' && node.replaces ? [{ path, node: NULL_NODE }] : [];

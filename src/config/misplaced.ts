@@ -4,7 +4,8 @@
 //
 // An entry is taken for a key of a block around the map if that key would accept its value and is not written there.
 // Its name must also be an unlikely one for an entry: see isSuspect().
-// It stays an entry, with a warning. Only a key of `auth` among the users is an error.
+// It stays an entry, with a warning. Only a key of `auth` among the users is an error, and so is a whole section among
+// named blocks.
 import { decidesAccess, guardOf } from './guards.ts';
 import { isToml } from './problem.ts';
 import { AUTH } from './schema/auth.ts';
@@ -36,10 +37,25 @@ function visit({ doc, inside }: Key<unknown>, node: Node, path: string, around: 
   const within = inside?.kind === 'fields' ? [{ fields: inside.fields, node, path }, ...around] : around;
   for (const [name, member] of node.fields) {
     if (doc.type === 'map of texts') checkEntry(name, member, path, around, sink);
+    else if (inside?.kind === 'named' && isSection(name, member.value, inside.item, around.at(-1)))
+      sink.problem(
+        member.at,
+        joinPath(path, name),
+        `this section belongs ${placeIn({ path: '' }, isToml(member.at.file))}`,
+      );
     else if (inside?.kind === 'named') visit(inside.item, member.value, joinPath(path, name), around, sink);
     else if (inside?.kind === 'fields' && Object.hasOwn(inside.fields, name))
       visit(inside.fields[name], member.value, joinPath(path, name), within, sink);
   }
+}
+
+/** Whether a named block, such as a listener, is really a section of the file: it has only keys of that section. */
+function isSection(name: string, node: Node, item: Key<unknown>, root: OuterBlock | undefined): boolean {
+  const has = (key: Key<unknown> | undefined, member: string): boolean =>
+    key?.inside?.kind === 'fields' && Object.hasOwn(key.inside.fields, member);
+  if (node.kind !== 'block' || node.fields.size === 0 || has(item, name) || item.inside?.kind !== 'fields')
+    return false;
+  return [...node.fields.keys()].every((member) => has(root?.fields[name], member) && !has(item, member));
 }
 
 function checkEntry(name: string, { at, value }: Member, path: string, around: OuterBlock[], sink: Sink): void {
@@ -75,7 +91,7 @@ function lacks({ fields, node }: OuterBlock, name: string, value: Node): boolean
   return trial.problems.length === 0;
 }
 
-function placeIn({ path }: OuterBlock, inToml: boolean): string {
+function placeIn({ path }: Pick<OuterBlock, 'path'>, inToml: boolean): string {
   if (path === '') return inToml ? 'above the first [table]' : 'outside all blocks';
   if (!inToml) return `directly in the block ${path}`;
   const table = path.replace(/\[\d+\]/g, '');

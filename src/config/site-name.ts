@@ -23,15 +23,9 @@ function filled(node: Node, name: string): Node {
 }
 
 /**
- * The form of 50-console.conf on disk. Version 0.4.0 would take the reference for plain text, so each line that has it
- * holds the name itself, and then the line with the reference as a comment.
+ * Reads 50-console.conf as releases up to 1.4.0 have stored it: a line with the reference holds the name itself, and
+ * then that line as a comment. A line whose value a person has edited stays as it is.
  */
-export function withNameFilledIn(text: string, name: string): string {
-  const fill = (line: string): string => `${line.split(SITE_NAME).join(name)}${FOR_ANY_SITE}${line.trimStart()}`;
-  return text.replace(/^.*$/gm, (line) => (line.includes(SITE_NAME) ? fill(line) : line));
-}
-
-/** Undoes withNameFilledIn(), whatever the name. A line whose value a person has edited stays as it is. */
 export function withNameLeftOpen(text: string): string {
   if (!text.includes(FOR_ANY_SITE)) return text;
   return text.replace(/^( *)(.*)$/gm, (line, indent: string, rest: string) => {

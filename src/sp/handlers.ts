@@ -18,8 +18,6 @@ export abstract class SocketHandlers {
     return count;
   }
 
-  onRun(): void {}
-
   onMessage(handler: OnMessage): void {
     this.handler = handler;
   }

@@ -144,8 +144,6 @@ export interface SpSocket {
    */
   onSilence?(handler: (pipe: PipeView) => void): void;
   onMessage(handler: OnMessage): void;
-  /** @deprecated The handler is never called: every message goes to onMessage. */
-  onRun?(handler: (...run: [Uint8Array, number, number, number, number, PipeView]) => void): void;
   onEvent(handler: (event: SpEvent) => void): void;
   /** sub0 only: adds a prefix to receive; none = nothing, "" = everything. */
   subscribe(prefix: Uint8Array): void;

@@ -3,14 +3,20 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { keptText, readKept } from '../../src/config/keep.ts';
 import { treeOf } from '../../src/config/load.ts';
-import { withNameFilledIn, withNameLeftOpen } from '../../src/config/site-name.ts';
+import { withNameLeftOpen } from '../../src/config/site-name.ts';
 import { textAt, textNode, withNode } from '../../src/config/text/node.ts';
 import { SITE_NAME } from '../../src/mqtt/site-topics.ts';
 
 const EMPTY = readKept('', '');
 const keeping = (value: string): string => keptText(withNode(EMPTY, ['a', 'b'], textNode(value, EMPTY.at)));
 
-test('a kept value has the name filled in, and reads back with the reference', () => {
+/** As 1.4.0 stores it. */
+const withNameFilledIn = (text: string, name: string): string =>
+  text.replace(/^.*$/gm, (line) =>
+    line.includes(SITE_NAME) ? `${line.split(SITE_NAME).join(name)} # for any site: ${line.trimStart()}` : line,
+  );
+
+test('a kept value that has the name filled in reads back with the reference', () => {
   const pieces = fc.array(fc.constantFrom(SITE_NAME, 'plant-1', '/', '"', '\n', '$&', ' # for any site: '));
   fc.assert(
     fc.property(pieces, (some) => {

@@ -74,7 +74,7 @@ const ASSIGNMENT: fc.Arbitrary<[string[], Value]> = fc.oneof(
   // A block of the user's own takes every kind of value.
   {
     arbitrary: fc.tuple(
-      fc.array(NAME, { minLength: 1, maxLength: 3 }).map((path) => ['mine', ...path]),
+      fc.array(NAME, { minLength: 1, maxLength: 3 }).map((path) => ['personal', ...path]),
       fc.oneof(oneOf(null), NUMBER, fc.array(NUMBER, { maxLength: 2 }), PAIRS),
     ),
     weight: 3,
@@ -87,7 +87,7 @@ const LINE: fc.Arbitrary<Line> = fc
 test('a drawn configuration that is split over files gives what the joined text gives', () => {
   const meaning = (files: Record<string, string>): unknown => {
     const { source } = loadWithSource({ file: 'c.conf', env: {}, cwd: tempFolder(files) });
-    return Object.fromEntries(['auth', 'mine'].map((key) => [key, plain(nodeAt(source, [key]))]));
+    return Object.fromEntries(['auth', 'personal'].map((key) => [key, plain(nodeAt(source, [key]))]));
   };
   const property = fc.property(fc.array(LINE, { maxLength: 12, size: 'max' }), (lines) => {
     const joined = meaning(split(lines.map((line) => ({ ...line, cut: 'none', inBraces: false }))));
@@ -111,8 +111,12 @@ describe('a null before a block', () => {
       `${OLD}auth { include "x" }`,
       { files: { x: 'password = null, password.new = 2' } },
     ],
-    ['from a reference', `${OLD}mine.no = null\nauth.password = \${mine.no}\nauth.password.new = 2`, {}],
-    ['inside a block that is referred to', `${OLD}mine { password = null, password.new = 2 }\nauth = \${mine}`, {}],
+    ['from a reference', `${OLD}personal.no = null\nauth.password = \${personal.no}\nauth.password.new = 2`, {}],
+    [
+      'inside a block that is referred to',
+      `${OLD}personal { password = null, password.new = 2 }\nauth = \${personal}`,
+      {},
+    ],
     ['inside joined blocks', 'auth = { password.old = 1 } { password = null, password.new = 2 }', {}],
     ['before the environment', `${OLD}auth.password = null`, { env: { TIDEGATE__auth__password__new: '2' } }],
     ['before --set', OLD, { files: { 'tidegate.d/a.conf': 'auth = null' }, set: ['auth.password.new=2'] }],
@@ -230,7 +234,7 @@ describe('a list of rules in a later file', () => {
     const both = expect.stringMatching(/^bridges.mqtt.up.forwards: .*2 rules at c.conf:2, c.conf:3 .*forwards \+= /);
     expect(outcome(`${KEY} = [${rule('c')}]`)).toEqual(['c', both]);
     expect(outcome(`${KEY} = [${rule('c')}]`, 'x', `${MAIN}include "x"`)).toEqual(['c', both]);
-    expect(outcome(`mine.rules = [${rule('c')}]\n${KEY} = \${mine.rules}`)).toEqual(['c', both]);
+    expect(outcome(`personal.rules = [${rule('c')}]\n${KEY} = \${personal.rules}`)).toEqual(['c', both]);
     const one = expect.stringContaining('the rule at c.conf:3 has');
     expect(outcome(`${KEY} = [{ qos = 1, local_topic = a }]`)).toEqual(['a', one]);
   });

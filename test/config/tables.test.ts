@@ -65,9 +65,8 @@ it('shows no password', () => {
   expect(JSON.stringify([masked.tables, other.tables])).not.toContain('cret');
 });
 
-it('is compared with a standby only if there are tables, as an older gateway has none', () => {
-  expect(sectionsOf(load(''))).not.toHaveProperty('tables');
-  expect(sectionsOf(load('tables.t.path = t.db'))).toHaveProperty('tables');
+it('is compared with a standby', () => {
+  expect(sectionsOf(load('tables.t.path = t.db')).tables).not.toBe(sectionsOf(load('')).tables);
 });
 
 const NANOMQ = (enable: string): string => `

@@ -1,4 +1,4 @@
-// An updater may put an earlier release back on the store and the kept changes of this one.
+// An updater may put the last release back on the store and the kept changes of this one.
 import { readdirSync, readFileSync } from 'node:fs';
 import { connectAsync } from 'mqtt';
 import { afterAll, beforeAll, describe, test } from 'vitest';
@@ -7,11 +7,9 @@ import { RELEASES } from '../upgrade/stored.ts';
 import { comes, MAIN } from './boxes.ts';
 import { hubFor, keptBy, ROLLOUT, running, SLOW, valueAt } from './given.ts';
 
-/** Sites exist since 0.4.0. */
-const WITH_SITES = RELEASES.slice(RELEASES.indexOf('459f771d'));
 const FORWARDS = `bridges.mqtt.up.forwards = [{ local_topic = "s/#", remote_topic = "works/\${site.name}/#", qos = 1 }]`;
 
-for (const release of WITH_SITES)
+for (const release of RELEASES.slice(-1))
   describe.skipIf(!hasCommit(release))(`a box that goes back to ${release} (needs the history)`, SLOW, () => {
     let old: Awaited<ReturnType<typeof checkOut>>;
     beforeAll(async () => {
@@ -74,7 +72,6 @@ for (const release of WITH_SITES)
       const box = await running((await hub.box('a', old.main)).configure('', '1m'));
       await box.ctl('set --keep mqtt.max_qos=1');
       await box.ctl('set --keep log.format=json log.level=info --confirm-within 1h');
-      // 0.4.0 has no such command, and writes a change at the beginning of its trial.
       await box.ctl('restart --confirm-within 1h');
       await box.stop('SIGKILL');
       box.main = MAIN;

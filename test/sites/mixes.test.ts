@@ -1,18 +1,22 @@
-// Boxes and desks of 0.4.0 together with those of today.
+// Boxes and desks of the last release together with those of today, and the way back that 0.4.0 has stored.
 
 import { afterAll, beforeAll, describe, test } from 'vitest';
 import { checkOut, hasCommit } from '../upgrade/checkout.ts';
 import { MAIN } from './boxes.ts';
 import { given, hubFor, keptBy, ROLLOUT, running, SLOW, valueAt } from './given.ts';
 
-const RELEASE = '459f771d';
+const [LAST, FIRST] = ['08758f1a', '459f771d'];
+let old: Awaited<ReturnType<typeof checkOut>>;
 
-describe.skipIf(!hasCommit(RELEASE))('0.4.0 (needs the history)', SLOW, () => {
-  let old: Awaited<ReturnType<typeof checkOut>>;
+function use(commit: string): void {
   beforeAll(async () => {
-    old = await checkOut(RELEASE);
+    old = await checkOut(commit);
   }, SLOW.timeout);
   afterAll(() => old.remove());
+}
+
+describe.skipIf(!hasCommit(LAST))('the last release (needs the history)', SLOW, () => {
+  use(LAST);
 
   test('at the desk lists and changes a new box, which still protects its devices', async (context) => {
     const { hub, box, expect } = await given(context);
@@ -31,22 +35,23 @@ describe.skipIf(!hasCommit(RELEASE))('0.4.0 (needs the history)', SLOW, () => {
     expect([await box.carries(), await valueAt(box, 'log.level')]).toEqual([true, 'error']);
   });
 
-  test('in a box takes a roll-out, after a new box has tried it', async (context) => {
+  test('in a box takes a roll-out', async (context) => {
     const { hub, box, expect } = await given(context);
     const early = await running((await hub.box('0', old.main)).configure());
     box.write('change', `bridges.mqtt.up.username = "of-"\${site.name}`);
-    expect((await hub.run(`${ROLLOUT} ${box.folder}/change`)).text).toMatch(
-      /cannot check.*wave 1: a.*wave 2: 0.*done/s,
-    );
+    expect((await hub.run(`${ROLLOUT} ${box.folder}/change`)).text).toContain('done: 2 changed');
     expect([await valueAt(early, 'bridges.mqtt.up.username'), await valueAt(box, 'bridges.mqtt.up.username')]).toEqual([
       'of-0',
       'of-a',
     ]);
     for (const words of ['set log.level=info --confirm-within 1m', 'confirm', 'status'])
       expect(await early.ctl(words)).toMatchObject({ code: 0 });
-    expect((await hub.run(`${ROLLOUT} --unset log.level`)).text).toMatch(/0: failed: .*cannot hand a key back/);
-    expect((await hub.run(`${ROLLOUT} --restart --set log.format=json`)).text).toMatch(/0: failed: .*no command for/);
+    expect((await hub.run(`${ROLLOUT} --unset log.level`)).code).toBe(0);
   });
+});
+
+describe.skipIf(!hasCommit(FIRST))('0.4.0 (needs the history)', SLOW, () => {
+  use(FIRST);
 
   test.for([
     ['a kept change', 'set --keep log.level=info'],

@@ -12,7 +12,6 @@ import {
 } from '../../src/admin/sites/protocol.ts';
 import { randomId } from '../../src/cli/sites/call.ts';
 import { signRequest } from '../../src/cli/sites/desk.ts';
-import { loadConfig } from '../../src/config/load.ts';
 import { FakeClock } from '../harness/clock.ts';
 import { Fleet, KEYS, PATIENT, publicText } from './fleet.ts';
 
@@ -185,9 +184,4 @@ test.each([
   ['bridges.mqtt.up.notifications {}', 'only one will'],
 ])('a site with %s is refused', async (line, why) => {
   await expect(given(line)).rejects.toThrow(why);
-});
-
-test.each(['sites', 'sizes', 'times'])('a file with its own block named %s still loads', (name) => {
-  const text = `${name} { most = 1 }, mqtt.max_qos = \${${name}.most}`;
-  expect(loadConfig({ text: { text, dialect: 'hocon' } }).config.mqtt.maxQos).toBe(1);
 });

@@ -29,6 +29,7 @@ export const RELEASES = [
   'f0dc8f7a',
   '99712203',
   '2c9e9135',
+  '08758f1a',
 ] as const;
 /** Those that have priorities, dead letters, acknowledged work and PostgreSQL (backlog.ts). */
 export const WITH_BACKLOG = RELEASES.slice(2);

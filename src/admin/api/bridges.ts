@@ -13,7 +13,6 @@ import {
   component,
   configBlock,
   FLAG,
-  formerly,
   INT,
   mapOf,
   open,
@@ -59,7 +58,6 @@ const ENDPOINT = component(
     state: TEXT,
     bound: v.nullable(TEXT),
     last_error: v.nullable(TEXT),
-    lastError: v.optional(formerly('last_error', v.nullable(TEXT))),
   }),
 );
 
@@ -68,9 +66,6 @@ const PEER = open({
   queued_bytes: v.optional(INT),
   messages_sent: v.optional(INT),
   messages_received: v.optional(INT),
-  queuedBytes: v.optional(formerly('queued_bytes', INT)),
-  messagesSent: v.optional(formerly('messages_sent', INT)),
-  messagesReceived: v.optional(formerly('messages_received', INT)),
 });
 
 const BRIDGE_STATUS = component(
@@ -82,7 +77,6 @@ const BRIDGE_STATUS = component(
     state: TEXT,
     last_error: v.nullable(TEXT),
     effective_clientid: TEXT,
-    clientId: v.optional(formerly('effective_clientid', TEXT)),
     endpoints: arrayOf(ENDPOINT),
     peers: arrayOf(PEER),
     rules: arrayOf(RULE_COUNTERS),
@@ -109,7 +103,6 @@ const BRIDGE_STATUS = component(
         sent_bytes: v.optional(INT),
         received_bytes: v.optional(INT),
         queued_bytes: v.optional(INT),
-        queuedBytes: v.optional(formerly('queued_bytes', INT)),
       }),
     ),
   }),

@@ -14,7 +14,6 @@ import {
   arrayOf,
   component,
   FLAG,
-  formerly,
   given,
   INT,
   NUMBER,
@@ -239,11 +238,6 @@ export const RELOAD_REPORT = component(
     confirm_in_ms: v.optional(INT),
     /** The id of the trial that it is part of. */
     trial: v.optional(TEXT),
-    usersAdded: v.optional(formerly('users_added', INT)),
-    usersRemoved: v.optional(formerly('users_removed', INT)),
-    usersChanged: v.optional(formerly('users_changed', INT)),
-    clientsDropped: v.optional(formerly('clients_dropped', INT)),
-    needRestart: v.optional(formerly('need_restart', arrayOf(TEXT))),
   }),
 );
 export type ReloadReportJson = TypeOf<typeof RELOAD_REPORT>;

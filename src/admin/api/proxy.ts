@@ -9,7 +9,6 @@ import {
   component,
   FILLED,
   FLAG,
-  formerly,
   given,
   INT,
   mapOf,
@@ -32,7 +31,6 @@ const UPSTREAM_SERVER = v.object({
   served: INT,
   fails: INT,
   last_error: v.nullable(TEXT),
-  lastError: v.optional(formerly('last_error', v.nullable(TEXT))),
 });
 export type UpstreamServerJson = TypeOf<typeof UPSTREAM_SERVER>;
 

@@ -325,7 +325,6 @@ export class App {
     if (decoded === '/docs' && (await pages?.page('/docs/')) !== undefined) return movedTo('docs/');
     const page = await pages?.page(decoded);
     if (page === undefined) return null;
-    if ('location' in page) return movedTo(page.location);
     const packed = page.gzip !== undefined && takesGzip(asked['accept-encoding']) ? page.gzip : null;
     const headers: Record<string, string> = {
       etag: page.etag,

@@ -3,7 +3,7 @@
 // request.
 import { readFile } from 'node:fs/promises';
 import { fileURLToPath } from 'node:url';
-import type { MovedPage, PageFile, PageSource } from '../admin.ts';
+import type { PageFile, PageSource } from '../admin.ts';
 
 /** A row of pages.json. */
 interface Listed {
@@ -17,17 +17,12 @@ interface Listed {
   readonly gzip: string | null;
 }
 
-/** A row of pages.json for a former address. */
-interface ListedMove extends MovedPage {
-  readonly path: string;
-}
-
 /** Next to the bundle or, when running from source, in the build output folder. */
 const PLACES = ['./', '../../../dist/'];
 
 interface Found {
   readonly base: URL;
-  readonly list: readonly (Listed | ListedMove)[];
+  readonly list: readonly Listed[];
 }
 
 async function readList(folder: 'web/' | 'docs/'): Promise<Found | null> {
@@ -53,7 +48,7 @@ async function readPage(base: URL, listed: Listed): Promise<PageFile> {
 export async function loadPages(): Promise<PageSource | null> {
   const [web, docs] = await Promise.all([readList('web/'), readList('docs/')]);
   if (web === null) return null;
-  const known = new Map<string, { readonly base: URL; readonly listed: Listed | ListedMove }>();
+  const known = new Map<string, { readonly base: URL; readonly listed: Listed }>();
   for (const { base, list } of docs === null ? [web] : [web, docs])
     for (const listed of list) known.set(listed.path, { base, listed });
   const kept = new Map<string, Promise<PageFile>>();
@@ -62,7 +57,6 @@ export async function loadPages(): Promise<PageSource | null> {
       const found = known.get(path);
       if (found === undefined) return undefined;
       const { base, listed } = found;
-      if ('location' in listed) return listed;
       if (base !== web.base) return readPage(base, listed);
       const page = kept.get(path) ?? readPage(base, listed);
       kept.set(path, page);

@@ -78,11 +78,6 @@ export function component<S extends Schema>(name: string, schema: S) {
   return v.pipe(schema, v.title(name));
 }
 
-/** The former name of the member `name` (base/text/snake-keys.ts). */
-export function formerly<S extends Schema>(name: string, schema: S) {
-  return annotated(schema, { deprecated: true, description: `deprecated: use ${name}` });
-}
-
 export function arrayOf<S extends Schema>(item: S) {
   return v.pipe(v.array(item), v.readonly());
 }

@@ -14,7 +14,6 @@ const COUNT = whole(0, Number.MAX_SAFE_INTEGER);
 /** Milliseconds since the epoch, within the range of a Date. */
 const TIME = whole(-8e15, 8e15);
 
-/** Version 0.4.0 has only the first member. */
 export const TRIAL_STATUS = v.object({
   /** The time left to confirm a change; null if none is on trial. */
   confirm_in_ms: v.nullable(COUNT),
@@ -33,7 +32,7 @@ export const SITE_REPORT = component(
     time: TIME,
     uptime_ms: COUNT,
     config_digest: TEXT,
-    /** Of its kept changes; absent up to 0.5.0, and if they cannot be read. */
+    /** Of its kept changes; absent if they cannot be read. */
     kept_digest: v.optional(TEXT),
     ...TRIAL_STATUS.entries,
     /** Another gateway uses the same name. */

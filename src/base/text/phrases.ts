@@ -142,7 +142,6 @@ export const PHRASES = {
   // Changes and their trials
   notThere: '{name} does not exist',
   notChanged: '{name} has not been changed at run time',
-  cannotUnset: 'this version of the gateway cannot hand a key back; set it to the value of its file',
   notConfirmed: 'it was not confirmed in time',
   takenBack: 'an admin has taken it back',
   twin: 'another gateway uses the name of this site',

@@ -111,7 +111,7 @@ async function localSocket(options: CtlOptions, env: Env): Promise<string | null
   if (namesTarget(options, env) || (config === undefined && set.length > 0)) return null;
   const found = await localGateways(env, undefined, config === undefined ? undefined : markOf(config));
   const usable = found.filter((gateway) => gateway.open && gateway.trusted);
-  // A gateway with http_server is the one that scripts have always meant.
+  // Among several, the one with http_server is the one that is meant to be managed.
   const served = usable.filter(({ mark }) => mark === undefined);
   const open = served.length > 0 ? served : usable;
   if (open.length === 1) return open[0].path;

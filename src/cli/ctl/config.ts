@@ -7,7 +7,7 @@ import type { ReloadReportJson } from '../../admin/api/configuration.ts';
 import type { LogLineJson } from '../../admin/api/inspect.ts';
 import type { ListenerJson } from '../../admin/api/security.ts';
 import { GatewayError } from '../../base/errors.ts';
-import { PHRASES, phrase } from '../../base/text/phrases.ts';
+import { phrase } from '../../base/text/phrases.ts';
 import { reloadText } from './reload.ts';
 import { type Column, column, facts, fieldsText, timeColumn } from './table.ts';
 import {
@@ -69,8 +69,6 @@ async function setKeys(work: Work, { check, ...options }: SetOptions, pairs: rea
 }
 
 async function unsetKeys(work: Work, options: CautionOptions, unset: readonly string[]): Promise<void> {
-  if ((await work.call('GET /nodes')).data[0].trial === undefined)
-    throw new GatewayError('CLI-FAILED', PHRASES.cannotUnset);
   const reply = await work.call('POST /config/patch', { ...changeQuery(options), body: { unset: [...unset] } });
   const missing = (reply.data?.missing ?? []).map((name) => `warning: ${phrase('notChanged', { name })}\n`).join('');
   say(work, reply.data ?? reply, keysText('unset', reply.data) + missing);

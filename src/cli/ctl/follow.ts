@@ -76,8 +76,7 @@ async function follow(work: Work, options: FollowOptions, [topic]: readonly stri
 
 async function books(work: Work): Promise<void> {
   const { data } = await work.call('GET /books');
-  // A site with an older release sends no `kept`.
-  const { receivers, kept = 0, ...totals } = data;
+  const { receivers, kept, ...totals } = data;
   const lines = facts(Object.entries({ ...totals, dropped: totals.dropped - kept }));
   say(work, data, `${lines}\n${table(BOOK_COLUMNS, receivers)}`);
 }

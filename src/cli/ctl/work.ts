@@ -136,7 +136,7 @@ export function differenceLines(differences: readonly DifferenceJson[]): string[
   });
 }
 
-/** A site repeats its cuts as warnings, for the desks that know no cuts. */
+/** A site of 1.4.0 repeats its cuts as warnings. */
 export function otherWarnings({ warnings = [], cuts = [] }: Pick<KeptJson, 'warnings' | 'cuts'>): string[] {
   return warnings.filter((warning) => !cuts.some(({ text }) => text === warning));
 }

@@ -1,7 +1,6 @@
 // `tidegate doctor`, gateway: asks the gateways that run on this machine what is degraded, and whether they run the
 // files as they are now. Changes nothing: the reload is a dry run.
 
-import { dirname } from 'node:path';
 import { ApiError } from '../../admin/client.ts';
 import { errorText } from '../../base/errors.ts';
 import { markOf } from '../../base/system/run-folder.ts';
@@ -22,10 +21,7 @@ async function runsOtherFile({ mark, path, open, trusted }: LocalGateway, file: 
   if (!open || !trusted) return false;
   const client = CtlClient.local(path);
   const [{ config_file: running }] = (await client.call('GET /nodes')).data;
-  if (running !== undefined) return markOf(running ?? undefined) !== markOf(file);
-  // Before 0.9.0 a gateway reveals only the folder of its file.
-  const { file: kept } = (await client.call('GET /config/kept')).data;
-  return kept === null || markOf(dirname(dirname(kept))) !== markOf(dirname(file));
+  return markOf(running ?? undefined) !== markOf(file);
 }
 
 export async function checkRunning(gateways: readonly LocalGateway[]): Promise<Finding[]> {
@@ -47,14 +43,13 @@ export async function checkRunning(gateways: readonly LocalGateway[]): Promise<F
 async function ask(client: CtlClient, who: string, found: Findings): Promise<void> {
   const [node] = (await client.call('GET /nodes')).data;
   found.ok(`${who} runs version ${node.version}${node.ready === true ? '' : ', and is starting or stopping'}`);
-  for (const { part, problem } of node.degraded ?? [])
+  for (const { part, problem } of node.degraded)
     found.warn(`${part}: ${problem}`, 'remove the cause; the gateway then recovers by itself');
   for (const { queue, count, command } of node.dead_letters ?? [])
     found.warn(`${queue} has ${withNoun(count, 'dead letter')}`, `remove the cause, then \`${command}\``);
   if (typeof node.confirm_in_ms === 'number')
     found.warn(`${who} has changes that are not confirmed`, '`tidegate ctl confirm`, or they are taken back');
-  // An older version would take the dry run for a reload.
-  if (node.degraded === undefined || node.ready !== true) return;
+  if (!node.ready) return;
   const reply = await client.call('POST /reload', { dry_run: true }).catch(refusalOf);
   if (reply instanceof ApiError)
     return found.warn(`${who} would refuse a reload: ${reply.message}`, 'correct that before a restart');

@@ -1,6 +1,5 @@
 // `tidegate doctor`: asks the gateways of this machine about their MQTT bridges, so that the test of a peer does not
-// log in beside a connected bridge. The test itself stays in this process, because the gateway may be an older version
-// whose test erases sessions.
+// log in beside a connected bridge.
 
 import type { JsonObject } from '../../admin/admin.ts';
 import { wantedBlock } from '../../admin/api/bridge-document.ts';

@@ -83,14 +83,11 @@ export class SiteChange {
     return keptDigest(readKept('', keptText(patch)));
   }
 
-  /**
-   * @param bridge the name of the site's uplink
-   * @param name what ${site.name} becomes
-   */
-  patchFor(site: string, bridge: string, name = SITE_NAME): JsonObject {
+  /** @param bridge the name of the site's uplink */
+  patchFor(site: string, bridge: string): JsonObject {
     const file = this.certificates?.get(site);
     const key = this.sources.certificateFor ?? formatPath(['bridges', 'mqtt', bridge, 'ssl', 'certfile']);
-    return jsonOf(this.treeWith(file === undefined ? [] : [`${key}=${certificateIn(file)}`], []), name) as JsonObject;
+    return jsonOf(this.treeWith(file === undefined ? [] : [`${key}=${certificateIn(file)}`], [])) as JsonObject;
   }
 
   private treeWith(more: readonly string[], warnings: Problem[]): BlockNode {
@@ -145,11 +142,10 @@ function certificateIn(file: string): string {
   return `${chain.join('\n')}\n`;
 }
 
-function jsonOf(node: Node, name: string): Json {
-  if (node.kind === 'list') return node.items.map((item) => jsonOf(item, name));
+function jsonOf(node: Node): Json {
+  if (node.kind === 'list') return node.items.map((item) => jsonOf(item));
   if (node.kind === 'block')
-    return Object.fromEntries([...node.fields].map(([key, { value }]) => [key, jsonOf(value, name)]));
-  if (typeof node.value === 'string') return node.value.replaceAll(SITE_NAME, name);
+    return Object.fromEntries([...node.fields].map(([key, { value }]) => [key, jsonOf(value)]));
   // As a number, a password such as 0123 would lose its spelling.
   return typeof node.value === 'number' && String(node.value) !== node.text ? node.text : node.value;
 }

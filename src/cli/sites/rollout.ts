@@ -41,11 +41,9 @@ export async function rollOut(trials: readonly SiteTrial[], plan: RolloutPlan): 
   printOutcomes(trials, plan);
   // Otherwise each site would have to fail its own trial before it could accept the same loss.
   const tried = trials.flatMap(({ outcome }) => outcome.cuts?.filter(({ kind }) => kind === 'trial') ?? []);
-  for (const { accepted } of trials) accepted?.push(...new Set(tried.map(({ id }) => id)));
+  for (const { accepted } of trials) accepted.push(...new Set(tried.map(({ id }) => id)));
   for (let number = 1; !plan.dryRun && goesOn() && having('failed').length === 0; number++) {
-    // The sites that can check their devices go first.
-    const pending = having('pending').sort((a, b) => Number(a.isOld) - Number(b.isOld));
-    const wave = pending.slice(0, having('changed').length === 0 ? 1 : plan.waveSize);
+    const wave = having('pending').slice(0, having('changed').length === 0 ? 1 : plan.waveSize);
     if (wave.length === 0) break;
     print(`wave ${number}: ${wave.map(({ site }) => site).join(' ')}`);
     await Promise.all(wave.map((trial) => trial.apply(plan)));

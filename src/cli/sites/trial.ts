@@ -9,11 +9,6 @@ import { type ApiCall, ApiError, type InputOf } from '../../admin/client.ts';
 import type { SiteReport, SiteRow } from '../../admin/sites/report.ts';
 import { errorText } from '../../base/errors.ts';
 import { PHRASES } from '../../base/text/phrases.ts';
-import type { Tree } from '../../config/config.ts';
-import { guardOf } from '../../config/guards.ts';
-import { valueAt } from '../../config/keep.ts';
-import { readmissionText } from '../../config/revocations.ts';
-import { parsePath } from '../../config/text/hocon.ts';
 import { durationText } from '../ctl/table.ts';
 import { otherWarnings } from '../ctl/work.ts';
 import { randomId, SiteUnreachable } from './call.ts';
@@ -23,7 +18,6 @@ const LOOK_MS = 1000;
 /** How long after its deadline a site is waited for, to see that it is back. */
 const RETURN_MS = 60_000;
 const SILENT = 'it stopped answering';
-const LOOSE = 'its version does not know --exact, so its other kept changes stay';
 const CUTS = 'the change would cut what works now; --allow-lockout accepts this list';
 
 export interface TrialTerms {
@@ -52,10 +46,8 @@ export interface SiteOutcome {
 export class SiteTrial {
   readonly site: string;
   outcome: SiteOutcome = { result: 'offline', detail: '' };
-  /** Version 0.4.0 knows nothing of named trials, restarts and the health of devices. */
-  isOld = false;
-  /** The ids of the cuts that --allow-lockout accepts; null if the site's version lists none. */
-  accepted: string[] | null = null;
+  /** The ids of the cuts that --allow-lockout accepts. */
+  accepted: string[] = [];
   private readonly row: SiteRow;
   private readonly call: ApiCall;
   private readonly id = randomId().slice(0, 12).replaceAll('-', '_');
@@ -74,35 +66,26 @@ export class SiteTrial {
   rehearse({ change, restart, allowLockout }: TrialTerms): Promise<void> {
     return this.decide(async () => {
       const { site } = this;
-      const { bridge, trial, kept_digest } = await this.reportAtRest();
-      this.isOld = trial === undefined;
-      if (this.isOld && change.unset.length > 0) throw new Error(PHRASES.cannotUnset);
-      // An older site takes the file as an ordinary patch.
-      this.exact = change.isExact && kept_digest !== undefined ? true : undefined;
-      this.body = { patch: change.patchFor(site, bridge, this.isOld ? site : undefined), unset: [...change.unset] };
-      const loose = change.isExact && !this.exact ? [LOOSE] : [];
+      const { bridge } = await this.reportAtRest();
+      this.exact = change.isExact || undefined;
+      this.body = { patch: change.patchFor(site, bridge), unset: [...change.unset] };
       const found = await this.dryRun();
       const { changed = [], need_restart = [], restarts = [], clients_dropped, differences, missing } = found;
       this.changed = [...changed, ...restarts];
-      if (this.exact) checkReturns(differences ?? [], this.body.patch ?? {});
       const restartsSite = restart && need_restart.length > 0;
-      if (found.up_to_date === true && !restartsSite)
-        return { result: 'up-to-date', detail: '', missing, warnings: loose };
+      if (found.up_to_date === true && !restartsSite) return { result: 'up-to-date', detail: '', missing };
       const untried = changed.filter((part) => need_restart.includes(part));
-      if (restartsSite && this.isOld) throw new Error('it needs a restart, and its version has no command for that');
       if (!restartsSite && untried.length > 0)
         throw new Error(`the change of ${untried.join(' ')} needs a restart; add --restart`);
       const ofRestart = restartsSite ? (await this.call('POST /restart', { dry_run: true })).data?.cuts : [];
       const cuts = [...new Map([...(found.cuts ?? []), ...(ofRestart ?? [])].map((cut) => [cut.text, cut])).values()];
-      this.accepted = found.cuts === undefined ? null : cuts.map(({ id }) => id);
+      this.accepted = cuts.map(({ id }) => id);
       const restarted = restartsSite ? 'the gateway' : restarts.join(' ');
       const changes = `would change ${changed.join(' ') || 'only its files'}`;
       const detail = restarted === '' ? changes : `${changes}; would restart ${restarted}`;
       const warnings = [
         ...(clients_dropped ? [`it would disconnect ${clients_dropped} of its clients`] : []),
         ...otherWarnings(found),
-        ...loose,
-        ...(this.isOld && !allowLockout ? ['its version cannot check that its devices return'] : []),
       ];
       const seen = { cuts, differences, warnings, missing };
       return cuts.length === 0 || allowLockout
@@ -169,10 +152,9 @@ export class SiteTrial {
   }
 
   private queryOf({ confirmMs, allowLockout }: TrialTerms): Omit<InputOf<'POST /restart'>, 'dry_run'> {
-    const query = { confirm_within: `${confirmMs}ms` };
     // A query drops an empty value, and no list would accept every cut.
-    const accept = allowLockout && this.accepted !== null ? this.accepted.join(',') || 'none' : undefined;
-    return this.isOld ? query : { ...query, trial: this.id, allow_lockout: allowLockout, accept };
+    const accept = allowLockout ? this.accepted.join(',') || 'none' : undefined;
+    return { confirm_within: `${confirmMs}ms`, trial: this.id, allow_lockout: allowLockout, accept };
   }
 
   private async dryRun(): Promise<Partial<ReloadReportJson>> {
@@ -185,7 +167,7 @@ export class SiteTrial {
     return data;
   }
 
-  /** Throws if another change is on trial: a confirmation would make a site of version 0.4.0 keep that too. */
+  /** Throws if another change is on trial. */
   private async reportAtRest(): Promise<SiteReport> {
     const report = await this.report();
     if (report.confirm_in_ms === null) return report;
@@ -206,16 +188,6 @@ export class SiteTrial {
 }
 
 class TakenBack extends Error {}
-
-/** A site of version 0.6.0 does not guard its revocations, but its dry run shows who would return unasked. */
-function checkReturns(differences: readonly DifferenceJson[], patch: Tree): void {
-  const returning = differences.filter(({ key, after }) => {
-    const path = parsePath(key) ?? [];
-    const isLogin = path.length === 3 && guardOf(path).kind === 'login';
-    return isLogin && after !== null && valueAt(patch, path) === undefined;
-  });
-  if (returning.length > 0) throw new Error(readmissionText(returning.map(({ key }) => key)));
-}
 
 /** A site's refusal in its own words. */
 function reasonOf(error: unknown): string {

@@ -72,7 +72,6 @@ function checkKind(
 ): void {
   const ofItem = rule.each === '' ? /\{key\}|\{item:[^{}]+\}/.exec(rule.to)?.[0] : undefined;
   if (rule.silentForMs === 0) {
-    // Only a warning: in a rule without `each`, this has always been plain text.
     if (ofItem !== undefined) sink.doubt(block, 'to', `${ofItem} stays as it is without each`);
     return;
   }

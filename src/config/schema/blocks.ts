@@ -129,8 +129,6 @@ type Unknown = 'error' | 'guard' | 'foreign' | 'warn';
 
 const GUARDS = /auth|acl|access|secur|user|passw|tls|ssl|cert|anonym|no_match|verify|keyfile|cafile|crl|psk|deny/i;
 const STRAY_GUARDS = /^(?:auth|acl|persistence|tls|ssl|no_match)$|acl_|anonym|password_file|certfile|verify_peer/i;
-/** Releases without these sections accepted a user's own block of a similar name, such as `sizes`. */
-const LATER_SECTIONS: readonly string[] = ['site', 'sites', 'tables'];
 
 function readFields<F extends BlockKeys>(
   fields: F,
@@ -163,8 +161,7 @@ function reportUnknown(
   unknown: Unknown,
 ): void {
   const close = sink.full && (unknown === 'error' || unknown === 'warn') ? null : nearest(key, known);
-  const isTypo = close !== null && !LATER_SECTIONS.includes(close);
-  const isGuard = isTypo || GUARDS.test(key) || STRAY_GUARDS.test(key);
+  const isGuard = close !== null || GUARDS.test(key) || STRAY_GUARDS.test(key);
   const stops = {
     error: true,
     guard: isGuard,

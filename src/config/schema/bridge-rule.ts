@@ -18,6 +18,7 @@ export const DELIMITER = text({
   default: '/',
   strict: true,
   nul: true,
+  doubt: (text) => (text === '' ? 'empty means "/"; for a prefix without a delimiter, use frame = tag' : null),
   text: 'Separator between topic and payload, any UTF-8 text; empty = "/". Write a NUL as \\u0000.',
   notation: OWN_LANGUAGE,
   when: HAS_TOPIC,

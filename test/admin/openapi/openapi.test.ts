@@ -10,7 +10,6 @@ import { transformSync } from 'esbuild';
 import mqtt, { type MqttClient } from 'mqtt';
 import { generateApi } from 'swagger-typescript-api';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { FORMER_NAMES } from '../../../src/base/text/snake-keys.ts';
 import { tempFolder } from '../../harness/folders.ts';
 import { type TestGateway, testGateway } from '../../harness/gateway.ts';
 import { PLANT } from '../../harness/sparkplug.ts';
@@ -112,12 +111,11 @@ function filled(at: string): string {
   return at.replace(/\{\w+\}/, names.find(([pattern]) => pattern.test(at))?.[1] ?? 'nobody');
 }
 
-/** Members that are not in snake_case, except fields of log lines, names of mosquitto's rights and former names. */
+/** Members that are not in snake_case, except fields of log lines and the names of mosquitto's rights. */
 function misnamed(value: unknown): string[] {
   if (typeof value !== 'object' || value === null) return [];
   return Object.entries(value).flatMap(([key, member]) => {
     if (key === 'fields' || key.startsWith('publishClient')) return [];
-    if ([...FORMER_NAMES].some(([name, former]) => key === former && name in value)) return [];
     return /[a-z][A-Z]/.test(key) ? [key] : misnamed(member);
   });
 }

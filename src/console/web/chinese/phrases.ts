@@ -133,7 +133,6 @@ export const CHINESE_PHRASES: Readonly<Partial<Record<PhraseId, string>>> = {
   untestedWebSocket: '未测试：通过 WebSocket 时对端会把测试当作新的对端',
   notThere: '{name} 不存在',
   notChanged: '{name} 未在运行时更改过',
-  cannotUnset: '此版本的网关无法将配置项交还给配置文件，请将其设为文件中的值',
   notConfirmed: '未及时确认',
   takenBack: '已被管理员撤回',
   twin: '另一个网关使用了本站点的名称',

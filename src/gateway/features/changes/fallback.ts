@@ -27,13 +27,10 @@ export interface FallbackParts extends Pick<Variants, 'whyNot'> {
 /** startLastGood() on the files of this machine. @param site its name, if the files are valid and make it one */
 export async function startOnFiles<Result>(
   file: string,
-  site: string | undefined,
   load: LoadKept,
   attempt: StartAttempt<Result>,
 ): Promise<Result> {
   const storage = new KeptFiles(file);
-  // Only an older release needs this, so a folder that cannot be written does not stop the start.
-  if (site !== undefined) await storage.renew(site).catch(() => {});
   const whyNot = async (loaded: Loaded) => (await import('./preflight.ts')).whyNoStart(loaded);
   return startLastGood({ storage, load, whyNot }, attempt);
 }

@@ -6,13 +6,11 @@ import type { KeptStorage } from './saved.ts';
 export class TrialsRecorder<Previous = unknown> {
   state: TrialsState<Previous> = { disk: { text: '', record: {} }, trial: null };
   private readonly storage: KeptStorage;
-  private readonly site: () => string | undefined;
   /** What the disk really holds. It lags behind the state while it is full. */
   private written = this.state.disk;
 
-  constructor(storage: KeptStorage, site: () => string | undefined = () => undefined) {
+  constructor(storage: KeptStorage) {
     this.storage = storage;
-    this.site = site;
   }
 
   get lags(): boolean {
@@ -65,7 +63,7 @@ export class TrialsRecorder<Previous = unknown> {
   private async write(to: KeptDisk): Promise<NotKept | null> {
     for (const write of writesOf(this.written, to)) {
       try {
-        await this.storage.write(write, this.site());
+        await this.storage.write(write);
         this.written = { ...this.written, ...write };
       } catch (error) {
         // The file is in place if only the sync of its folder has failed.

@@ -1,17 +1,16 @@
 // The disk of machine.ts: 50-console.conf, and the record in tidegate.d/.previous.json, which exists only while it is
-// not empty. The record holds secrets, like the rest of tidegate.d. Its members have the names that 0.5.0 reads.
+// not empty. The record holds secrets, like the rest of tidegate.d.
 import { statSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { GatewayError } from '../../../base/errors.ts';
 import { version } from '../../../base/version.ts';
 import type { Loaded, Tree } from '../../../config/config.ts';
-import { isKeptText, valueAt, withValue } from '../../../config/keep.ts';
-import { plainTree } from '../../../config/later-keys.ts';
+import { valueAt, withValue } from '../../../config/keep.ts';
 import { loadConfig } from '../../../config/load.ts';
 import { diffConfig } from '../../../config/reload.ts';
 import { ROOT } from '../../../config/schema/schema.ts';
 import { withUnits } from '../../../config/schema/units.ts';
-import { withNameFilledIn, withNameLeftOpen } from '../../../config/site-name.ts';
+import { withNameLeftOpen } from '../../../config/site-name.ts';
 import { keptPath, readIfThere, reasonOf, replace, savedPath } from '../../manage/kept.ts';
 import { digestOfText, type KeptWrite, type StandIn, type UntriedKept, type WayBack } from './machine.ts';
 
@@ -22,8 +21,8 @@ export interface KeptStorage {
   readText(): Promise<string>;
   /** Empty if the file is missing or damaged. */
   readRecord(text: string): Promise<WayBack>;
-  /** Throws if the folder cannot be written. @param site the name of the site; absent if the gateway is none */
-  write(write: KeptWrite, site?: string): Promise<void>;
+  /** Throws if the folder cannot be written. */
+  write(write: KeptWrite): Promise<void>;
   /** What runs `tree` in place of `files`. Throws like loadConfig if that would not read back. */
   standIn(files: Loaded, tree: Tree, loaded: Loaded): StandIn;
   /** Whether the files are still those that were not confirmed. May throw. */
@@ -37,8 +36,8 @@ interface Saved {
   readonly unconfirmed?: string;
   readonly earlierDigest?: string;
   readonly configuration?: unknown;
-  /** 0.5.0 tries `inForce` and then `started`. */
-  readonly unproven?: Omit<UntriedKept, 'confirmed'> & { readonly inForce: string; readonly started: string };
+  /** `inForce` is the confirmed text. */
+  readonly unproven?: Omit<UntriedKept, 'confirmed'> & { readonly inForce: string; readonly started?: string };
   readonly loss?: string;
   /** Written only by 0.4.0, during a trial: 50-console.conf from before it, or null if there was none. */
   readonly kept?: string | null;
@@ -46,7 +45,7 @@ interface Saved {
 
 /** Identifies what the files say, whatever their comments and layout. */
 export function digestOf({ tree }: Loaded): string {
-  return digestOfText(JSON.stringify(plainTree(tree)));
+  return digestOfText(JSON.stringify(tree));
 }
 
 export class KeptFiles implements KeptStorage {
@@ -69,20 +68,13 @@ export class KeptFiles implements KeptStorage {
     }
   }
 
-  async write(write: KeptWrite, site?: string): Promise<void> {
+  async write(write: KeptWrite): Promise<void> {
     const { file } = this;
     const put = (path: string, text: string) => (text === '' ? rm(path, { force: true }) : replace(path, text));
     if (file === null) throw new Error('the configuration is not from a file');
     if ('record' in write) await put(savedPath(file), textOf(write.record));
     else if ('failed' in write) await put(`${file}.failed`, write.failed);
-    else await put(file, forSite(write.text, site));
-  }
-
-  /** Fills in the name of this site, if 0.5.0 has written the file or it comes from another box. May throw. */
-  async renew(site: string): Promise<void> {
-    const found = (this.file && (await readIfThere(this.file))) ?? '';
-    const text = withNameLeftOpen(found);
-    if (isKeptText(text) && forSite(text, site) !== found) await this.write({ text }, site);
+    else await put(file, write.text);
   }
 
   standIn(files: Loaded, tree: Tree, loaded: Loaded): StandIn {
@@ -93,7 +85,7 @@ export class KeptFiles implements KeptStorage {
       { ...bridges.mqtt[one.name], max_send_queue_len: one.maxSendQueueLen },
     ]);
     const mqtt = { ...bridges.mqtt, ...Object.fromEntries(written) };
-    const configuration = withUnits(ROOT, { ...plainTree(tree), bridges: { ...bridges, mqtt } }, true);
+    const configuration = withUnits(ROOT, { ...tree, bridges: { ...bridges, mqtt } }, true);
     const standIn = { digest: digestOf(files), configuration, version };
     this.load(standIn, files);
     return standIn;
@@ -135,10 +127,6 @@ export async function startsWith(files: Loaded): Promise<Loaded> {
   return inForce(files, await storage.readRecord(''), storage);
 }
 
-function forSite(text: string, site?: string): string {
-  return site !== undefined && isKeptText(text) ? withNameFilledIn(text, site) : text;
-}
-
 function recordOf(
   { version, unconfirmed, earlierDigest, configuration, unproven, loss, kept }: Saved,
   text: string,
@@ -156,7 +144,7 @@ function recordOf(
 
 function textOf({ kept, files, loss }: WayBack): string {
   if ((kept ?? files ?? loss) === undefined) return '';
-  const unproven = kept && { ...kept, confirmed: undefined, inForce: kept.confirmed, started: kept.confirmed };
+  const unproven = kept && { ...kept, confirmed: undefined, inForce: kept.confirmed };
   const { digest: unconfirmed, earlierDigest, configuration, version } = files ?? {};
   const saved: Saved = { version, unconfirmed, earlierDigest, configuration, unproven, loss };
   return `${JSON.stringify(saved, null, 2)}\n`;

@@ -109,7 +109,7 @@ export class Trials {
     this.current = current;
     this.parts = parts;
     this.storage = storage;
-    this.recorder = new TrialsRecorder(storage, () => current.revision.lasting.config.site?.name);
+    this.recorder = new TrialsRecorder(storage);
     this.logins = new LoginSaver(current, parts, this.recorder);
   }
 
@@ -370,7 +370,7 @@ export class Trials {
     this.beginRun();
     if (baseline !== null && (current.started.config.site !== null || !isUnasked)) {
       // Weeks later, the same clients and peers need not be there.
-      const expected = isUnasked ? { ...baseline, clients: [], peers: {}, forwardedShare: 0 } : baseline;
+      const expected = isUnasked ? { ...baseline, clients: [], peers: {} } : baseline;
       this.run.watch = health()?.watch(expected) ?? 'missing';
     }
     this.watch?.changed(allowLockout);

@@ -4,10 +4,8 @@ import { createHash } from 'node:crypto';
 import path from 'node:path';
 import { RECEIVER_SECTIONS } from '../../../base/receivers.ts';
 import type { Loaded, Tree } from '../../../config/config.ts';
-import { plainTree } from '../../../config/later-keys.ts';
 import type { BrokerStatus, NodeStatus } from '../../../store/postgres/lease.ts';
 
-/** Every release reports these, also when they are empty. */
 const SECTIONS = [
   'mqtt',
   'auth',
@@ -16,13 +14,12 @@ const SECTIONS = [
   'topics',
   'validation',
   'quotas',
-  'webhook',
   'sparkplug',
   'preset',
   'plugins',
+  'site',
+  ...RECEIVER_SECTIONS,
 ];
-/** These are reported only if they are used, so that gateways of different releases agree. */
-const LATER = ['site', ...RECEIVER_SECTIONS.filter((key) => !SECTIONS.includes(key))];
 const PERSISTENCE = ['sync', 'ack_delay', 'interval', 'max_size', 'lease'];
 /** The keys of a listener that belong to its machine. */
 const OWN = ['bind', 'certfile', 'keyfile', 'ocsp_file'];
@@ -32,15 +29,13 @@ export function digestOf(value: unknown): string {
 }
 
 /** By key. Secrets do not count, nor does the folder that the configuration is in. */
-export function sectionsOf({ masked: whole, files }: Loaded): Record<string, string> {
-  const masked = plainTree(whole);
+export function sectionsOf({ masked, files }: Loaded): Record<string, string> {
   const [listeners, persistence] = [masked.listeners, masked.persistence] as (Tree | null)[];
   const folder = `${path.dirname(files[0] ?? '/')}/`;
   const text = (value: unknown, skipped: readonly string[] = []): string =>
     JSON.stringify(value ?? null, (key, inner) => (skipped.includes(key) ? undefined : inner)).replaceAll(folder, '');
   const texts = [
     ...SECTIONS.map((key) => [key, text(masked[key])]),
-    ...LATER.filter((key) => Object.keys(masked[key] ?? {}).length > 0).map((key) => [key, text(masked[key])]),
     ...PERSISTENCE.map((key) => [`persistence.${key}`, text(persistence?.[key])]),
     ...Object.entries(listeners ?? {}).map(([kind, value]) => [`listeners.${kind}`, text(value, OWN)]),
   ];

@@ -385,9 +385,7 @@ export class ClusterMember implements Service {
       if (to !== null && named === undefined) return { refused: `"${to}" is not standing by` };
       const next = named ?? standbys.find(({ report }) => !report?.problem) ?? standbys[0];
       if (next === undefined) return { refused: 'no other gateway is standing by' };
-      // An owner of an earlier version would not wait for the rehearsal.
-      const isChecked = nodes.some(({ name, report }) => name === owner && report !== null);
-      const problem = (isChecked ? null : next.report?.problem) ?? (await this.nominate(next));
+      const problem = await this.nominate(next);
       return problem === null ? { successor: next.name } : { refused: `${next.name} cannot take over: ${problem}` };
     } catch (error) {
       return { refused: `the database: ${errorText(error)}` };

@@ -89,9 +89,7 @@ export class CutsPart implements Part {
     const all = [...cuts, ...tried];
     if (dryRun) {
       const tests = found.untested.map((door) => `a client or peer of ${door} has to connect again, as a test`);
-      // Desks of 0.4.0 and 0.5.0 show only warnings.
-      const remote = health === null ? [] : [...all.map(({ text }) => text), ...tests];
-      return { report: { cuts: all }, warnings: [...found.warnings, ...remote] };
+      return { report: { cuts: all }, warnings: [...found.warnings, ...(health === null ? [] : tests)] };
     }
     const accepted = allowLockout ? (caution.accept ?? all.map(({ id }) => id)) : [];
     const refused = cuts.filter(({ id }) => !accepted.includes(id)).map(({ text }) => text);

@@ -2,7 +2,6 @@
 // nor the order of their keys. Nor do secrets, which the broker could otherwise guess at. Pure.
 import { isPemText } from '../../../base/net/pem.ts';
 import type { Loaded } from '../../../config/config.ts';
-import { plainTree } from '../../../config/later-keys.ts';
 import { ANY_SITE } from '../../../config/site-name.ts';
 import { digestOf } from '../cluster/comparison.ts';
 
@@ -19,5 +18,5 @@ export function configDigest({ masked, common }: Loaded, name: string): string {
     if (typeof shared === 'string' && shared.replaceAll(ANY_SITE, name) === value) return shared;
     return isPemText(value) ? value : value.replace(asWord, ANY_SITE);
   };
-  return digestOf(nameless(plainTree(masked), common, ''));
+  return digestOf(nameless(masked, common, ''));
 }

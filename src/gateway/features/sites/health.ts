@@ -73,7 +73,6 @@ export class SiteHealth {
       logins: [...this.admitted].flatMap(([login, one]) => (isKnown(login) || this.isRevoked(one) ? [] : login)),
       digests: connectDigests(parts.config(), parts.started()),
       drops: [...new Set(metrics.drops.latest().flatMap(({ reason, time }) => (time > since ? reason : [])))],
-      forwardedShare: 0,
       clients: connectedClients(parts)
         .slice(0, MOST_CLIENTS)
         .map((client) => [client.clientId, loginOf(client)]),

@@ -68,18 +68,16 @@ export interface Expectation {
   readonly accepted: readonly string[];
 }
 
-/** How the site worked before. It is saved over a restart, and 0.5.0 must be able to read it. */
+/** How the site worked before. It is saved over a restart. */
 export interface Baseline extends Partial<Pick<Expectation, 'excused' | 'accepted'>> {
   /** Those that it admits; see loginOf(). */
   readonly logins: readonly string[];
-  /** Absent before 0.9.0. */
+  /** Absent in what releases before 0.9.0 have saved. */
   readonly digests?: ConnectDigests;
   /** The logins that the change had revoked before the restart. */
   readonly revoked?: readonly string[];
   /** The reasons for which it drops messages anyway. */
   readonly drops: readonly string[];
-  /** Used only by 0.5.0. */
-  readonly forwardedShare: number;
   /** Connected, by client id and login. */
   readonly clients: readonly (readonly [string, string])[];
   /** The connections of each NNG bridge and proxy, by its key. */
