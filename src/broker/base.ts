@@ -408,6 +408,7 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
       ledger,
     });
     ledger.watch('queued', () => delivery.queuedBytes + queues.memoryBytes);
+    ledger.readSlack = () => delivery.slackBytes + queues.slackBytes;
     ledger.watch('caches', () => slab.spare.bytes);
     const caps = new Caps(log, () => clock.mono());
     const denials = new Denials(log, () => clock.mono());

@@ -50,7 +50,7 @@ export interface QueueParts extends BacklogMemory {
   readonly set: Pick<QueueSet, 'onGrown'>;
   readonly stored: StoredBytes;
   /** The memory that waiting messages may take without slowing anybody down, and how much they have taken. */
-  readonly spareMemory: { limitBytes(): number; usedBytes(): number };
+  readonly spareMemory: { limitBytes(): number; usedBytes(): number; slackBytes(): number };
   /** The byte limit of a queue that has neither a store nor a limit of its own. */
   memoryBytes(queue: QueueContents): number;
 }

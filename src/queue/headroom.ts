@@ -33,8 +33,8 @@ const MEMORY_SHARE = 7;
 
 /** The room for the messages of absent receivers, in the store or else in memory. */
 export function absentRoomOf(store: QueueStore | null, parts: Pick<QueueParts, 'spareMemory'>): AbsentRoom {
-  if (store === null)
-    return { limitBytes: parts.spareMemory.limitBytes() / 2, usedBytes: parts.spareMemory.usedBytes() };
+  const { spareMemory: spare } = parts;
+  if (store === null) return { limitBytes: spare.limitBytes() / 2, usedBytes: spare.usedBytes() + spare.slackBytes() };
   return { limitBytes: quarterOf(store), usedBytes: store.usedBytes ?? 0 };
 }
 
@@ -96,7 +96,8 @@ export class Headroom {
   private inMemory(): number {
     const { online, bytes, parts } = this.queue;
     const spareBytes = parts.spareMemory.limitBytes();
-    const left = (online ? spareBytes : spareBytes / 2) - parts.spareMemory.usedBytes();
+    const left =
+      (online ? spareBytes : spareBytes / 2 - parts.spareMemory.slackBytes()) - parts.spareMemory.usedBytes();
     return Math.min(spareBytes / 2 - bytes, left - bytes / MEMORY_SHARE);
   }
 

@@ -1,7 +1,9 @@
 // The queues of one gateway: creates and restores them, and sweeps out what has waited too long.
+
 import type { Clock, Timer } from '../base/clock.ts';
 import type { Drops } from '../base/drops.ts';
 import type { Ledger } from '../base/flow/ledger.ts';
+import { SLACK_BYTES } from '../base/flow/ledger.ts';
 import { type Log, limitLog } from '../base/log/log.ts';
 import type { Message } from '../mqtt/message.ts';
 import { laneKey, laneOfKey } from '../mqtt/queued.ts';
@@ -32,6 +34,8 @@ export interface QueuesOptions {
 export class QueueRegistry implements QueueSet, QueueAccount {
   /** Memory of the messages in named queues. */
   memoryBytes = 0;
+  /** As in Ledger.readSlack. */
+  slackBytes = 0;
   onGrown: QueueSet['onGrown'] = null;
   private readonly options: QueuesOptions;
   private readonly parts: RegistryParts;
@@ -57,6 +61,7 @@ export class QueueRegistry implements QueueSet, QueueAccount {
       spareMemory: {
         limitBytes: () => options.ledger?.spareLimit || Number.POSITIVE_INFINITY,
         usedBytes: () => options.ledger?.waitingBytes ?? 0,
+        slackBytes: () => options.ledger?.readSlack() ?? 0,
       },
       watch: (queue) => this.watch(queue),
       deadLettersOf: (queue) => this.deadLettersOf(queue),
@@ -127,6 +132,8 @@ export class QueueRegistry implements QueueSet, QueueAccount {
 
   bookMemory(message: Message, sign: 1 | -1): void {
     this.memoryBytes += sign * message.bytes;
+    // Unlike a session's, these entries are not accounted for themselves.
+    this.slackBytes += sign * (SLACK_BYTES.message + 2 * SLACK_BYTES.entry);
   }
 
   count(): void {}

@@ -132,6 +132,13 @@ describe('with a memory budget of 256 MB', () => {
     expect(ledger.hasSpareMemory).toBe(true);
   });
 
+  test('the overhead of messages counts against absent sessions, but not against a connected one', () => {
+    const { session, fill, ledger } = rig(0);
+    ledger.readSlack = () => ledger.waitingBytes;
+    expect(fill([session()])).toBe(30);
+    expect(fill([session(true)])).toBe(64);
+  });
+
   test('absent sessions stay within a quarter of it together, and leave a connected one nearly as much', () => {
     const { session, fill, ledger } = rig(0);
     fill([session(), session(), session()]);

@@ -39,6 +39,12 @@ export const OBJECT_BYTES = 96;
 /** Overhead of a Buffer that owns its memory. */
 export const BUFFER_BYTES = 200;
 
+/**
+ * What a message that waits for long, and each of its queue entries, add to the resident memory beyond their accounted
+ * size: the payload's own allocation, and the room that the heap keeps free beside live objects.
+ */
+export const SLACK_BYTES = { message: 320, entry: 160 } as const;
+
 /** Shorter strings are not scanned for wide characters, which would add little. */
 const LOOKED_AT_CHARACTERS = 64;
 
@@ -88,6 +94,8 @@ export class Ledger {
   totalLimit = 0;
   /** Up to this many bytes of waiting messages, backlogs and queues may grow beyond their own limits; 0 = no limit. */
   spareLimit = 0;
+  /** The sum of SLACK_BYTES for the messages that wait. It counts only against the room of absent receivers. */
+  readSlack: () => number = () => 0;
   readonly accounts: Readonly<Record<Kind, LedgerAccount>> = newAccounts();
   private readonly all = Object.values(this.accounts);
   private readonly sources: { readonly kind: Kind; readonly read: () => number }[] = [];

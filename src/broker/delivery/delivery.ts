@@ -124,6 +124,8 @@ export interface DeliveryStats {
   refusedStore: number;
   /** Memory of the messages in queues and in flight, and their number, on disk too; all sessions together. */
   queuedBytes: number;
+  /** As in Ledger.readSlack. */
+  slackBytes: number;
   queuedMessages: number;
   /** The total memory limit is reached, so nothing more is queued. */
   full: boolean;
@@ -143,6 +145,7 @@ export function newDeliveryStats(): DeliveryStats {
     droppedByHook: 0,
     refusedStore: 0,
     queuedBytes: 0,
+    slackBytes: 0,
     queuedMessages: 0,
     full: false,
   };

@@ -1,6 +1,8 @@
 // Counts a session's messages, for itself and for the whole broker. Used by outbox.ts, sender.ts and the session's
 // queue: every drop is counted here, by reason. Does not log.
+
 import type { Drops } from '../../base/drops.ts';
+import { SLACK_BYTES } from '../../base/flow/ledger.ts';
 import type { Message, Publication } from '../../mqtt/message.ts';
 import type { QueueAccount, QueueDrop } from '../../queue/queue.ts';
 import type { DeliveryBooks, DeliveryStats, OutboxOptions, OutboxOwner } from './delivery.ts';
@@ -99,8 +101,12 @@ export class Tally implements QueueAccount, DeliveryBooks {
   /** A message that several sessions have in memory counts once, plus one entry for each. */
   bookMemory(message: Message, sign: 1 | -1): void {
     const { stats } = this;
-    if (sign === 1 ? message.holders++ === 0 : --message.holders === 0) stats.queuedBytes += sign * message.bytes;
+    if (sign === 1 ? message.holders++ === 0 : --message.holders === 0) {
+      stats.queuedBytes += sign * message.bytes;
+      stats.slackBytes += sign * SLACK_BYTES.message;
+    }
     stats.queuedBytes += sign * ENTRY_BYTES;
+    stats.slackBytes += sign * SLACK_BYTES.entry;
   }
 
   count(by: number): void {
