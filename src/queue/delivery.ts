@@ -36,6 +36,8 @@ export interface DispatchTarget {
   keyOf?(entry: Entry): string | null;
   /** A message keeps its key while it is deferred, so that not even a probe overtakes it. */
   readonly strictOrder?: boolean;
+  /** The receiver rejects whole topics, so a message on another topic should not wait behind those that it rejects. */
+  readonly refusesByTopic?: boolean;
   /** For a sender of batches: whether the entry fits into a batch that has not left yet. */
   joins?(entry: Entry, together: number): boolean;
   /** Whether the entry has a size or a feature that the receiver has not taken yet, and may close the connection on. */

@@ -526,6 +526,7 @@ export class Dispatcher implements QueueConsumer {
       deliveries,
       evidence,
       wakeUp,
+      refusesByTopic: this.target.refusesByTopic === true,
       isCurrent: (breaker) => breaker === this.breaker && this.suspensions === 0,
       pump: () => this.pump(),
       report: (problem, reason) => this.report(problem, reason),

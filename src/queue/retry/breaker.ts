@@ -47,6 +47,8 @@ export interface BreakerParts {
   readonly deliveries: DeliveryTracker;
   readonly evidence: Evidence;
   readonly wakeUp: WakeUp;
+  /** As in DispatchTarget. */
+  readonly refusesByTopic: boolean;
   /** False once the breaker is closed, and while the dispatcher is suspended. */
   isCurrent(breaker: Breaker): boolean;
   pump(): void;
@@ -86,6 +88,8 @@ export class Breaker {
    */
   private readonly searched: number[] = [];
   private searching = false;
+  /** The queue's last sequences when a search for a new kind last had nothing left to read. */
+  private searchedAt = '';
 
   constructor(parts: BreakerParts) {
     this.parts = parts;
@@ -169,8 +173,10 @@ export class Breaker {
   /** Chooses the next probe. Ends a round that has no probe left, and begins the next round once the pause is over. */
   next(untried: Entry | null): NextProbe {
     const { deliveries, evidence, wakeUp } = this.parts;
+    const newKind = this.scoutOfNewKind();
     if (this.inFlight.size >= this.width || wakeUp.waitsUntil(this.notBeforeMs)) return 'wait';
     if (this.retrying?.state === 'deferred') return this.retrying;
+    if (newKind !== null) return newKind;
     const { endedMs } = this.current;
     const mayProbe = this.current.probes <= this.roundSize;
     // The oldest message has a feature that explains its failure (Evidence.isExplained). Sending it again would only
@@ -221,6 +227,32 @@ export class Breaker {
       if (failures <= least) [best, least] = [item, failures];
     }
     return best;
+  }
+
+  /**
+   * While a receiver rejects whole topics, a message of a kind that has not failed is likely to pass, and overtakes
+   * none of its own kind. So it waits for no round, and the queue is searched for one whenever it has grown.
+   */
+  private scoutOfNewKind(): Delivery | null {
+    const { queue, evidence, refusesByTopic } = this.parts;
+    if (!refusesByTopic || this.cause?.failure !== 'rejected' || this.round === 0) return null;
+    for (const scout of this.scouts)
+      if (scout.state === 'deferred' && evidence.failuresLike(scout.entry) === 0) return scout;
+    // A probe in flight may be the first of its kind, and the second must not become a scout.
+    const isUndecided = [...this.inFlight].some(({ entry }) => evidence.failuresLike(entry) === 0);
+    const last = queue.lastSequences().join();
+    if (this.searching || isUndecided || queue.inLine === 0 || last === this.searchedAt) return null;
+    this.searching = true;
+    queueMicrotask(() => void this.findNewKind(last));
+    return null;
+  }
+
+  private async findNewKind(last: string): Promise<void> {
+    const before = this.searched.join();
+    await this.search((entry) => this.parts.evidence.failuresLike(entry) === 0, this.searched);
+    if (this.searched.join() === before) this.searchedAt = last;
+    this.searching = false;
+    this.parts.pump();
   }
 
   private endRound(untried: Entry | null, futile: boolean): NextProbe {
