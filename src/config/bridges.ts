@@ -103,6 +103,8 @@ export type MqttBridgeConfig = Omit<MqttKeys, 'will' | 'ssl' | 'forwards' | 'sub
     readonly name: string;
     /** null if it is not written: the default does not limit a queue on disk. */
     readonly maxSendQueueLen: number | null;
+    /** Set if the session at the remote is kept only because the bridge has a `clientid`. */
+    readonly impliedSession?: true;
     readonly will: (Omit<WillKeys, 'properties'> & WillKeys['properties']) | null;
     /** null if the server URL does not use TLS. */
     readonly tls: TlsClientConfig | null;

@@ -54,8 +54,9 @@ import {
   UNRELATED_ENDS,
 } from './connection.ts';
 import { Forwards, type ForwardsHost } from './forwards.ts';
+import { FreshStart } from './fresh-start.ts';
+import { KeptValues } from './kept-values.ts';
 import { certificateDoubt, isLockout } from './lockout.ts';
-import { BridgeTrail } from './loops.ts';
 import { UnreportedLosses } from './losses.ts';
 import { connectForms } from './negotiation.ts';
 import { notifyLocally, remoteNotification } from './notifications.ts';
@@ -72,6 +73,8 @@ import { SizeSuspicion } from './size-suspicion.ts';
 import { StaleIds } from './stale-ids.ts';
 import { Stamper } from './stamps.ts';
 import { Subscriptions } from './subscriptions.ts';
+import { BridgeTrail } from './trail.ts';
+import { WindowWatch } from './window-watch.ts';
 
 const WARN_EVERY_MS = 1000;
 /** Poll interval while stop() drains the queue. */
@@ -82,7 +85,7 @@ const GOODBYE_MS = 500;
 const ABSENCE_MS = 5000;
 /** Failures without any acknowledgement for this long are a stall. */
 const STALL_MS = 15_000;
-/** Time for messages in flight to be acknowledged before the connection is replaced for new credentials. */
+/** Time for messages in flight to be acknowledged before the connection is replaced. */
 const RENEW_DRAIN_MS = 5000;
 /** The replies of a side channel cannot pass the messages on the line, so only this much may queue up there. */
 const CHANNEL_QUEUEING_MS = 400;
@@ -120,6 +123,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
   readonly subscriptions: Subscriptions;
   /** The connection, once the remote has accepted it. */
   link: RemoteConnection | null = null;
+  isSwitching = false;
   private state: BridgeState = 'starting';
   private lastError: string | null = null;
   /** Why a connected bridge makes no progress; null = it does. */
@@ -129,6 +133,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
   private readonly parts: MqttParts;
   private readonly queue: Queue;
   private readonly session: RemoteSession;
+  private readonly freshStart: FreshStart;
   private readonly labels: { readonly bridge: string; readonly type: 'mqtt' };
   private readonly connects: Cell;
   private readonly line: LineState;
@@ -144,8 +149,12 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
   /** Whether the remote takes messages, or did a moment ago. */
   private draining = true;
   private absence: Timer | null = null;
-  /** Monotonic time at which the credentials of this connection are to be replaced. */
+  /** Monotonic time at which this connection is to be replaced. */
   private renewMs = Number.POSITIVE_INFINITY;
+  /** The version that the bridge is changing to, or has changed to, because of the remote's window. */
+  private chosenVersion: 4 | 5 | null = null;
+  private windowWatch: WindowWatch | null = null;
+  private warnedOfWindow = false;
   private connectedAt: number | null = null;
   private deaf = false;
   private stopped = false;
@@ -164,6 +173,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     this.parts = parts;
     this.queue = queue;
     this.session = session;
+    this.freshStart = new FreshStart(options.impliedSession === true, session);
     this.labels = labels;
     // 3.1 allows at most 23 characters.
     this.clientId = options.clientId || `tidegate-${randomBytes(4).toString('hex')}`;
@@ -396,7 +406,9 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     parts.turn.enter();
     try {
       const maxBytes = maxIncomingBytes(options);
-      connection.start(connectPacket({ ...options, ...credentials }, this.clientId, maxBytes, reconnector.form));
+      const connect = connectPacket({ ...options, ...credentials }, this.clientId, maxBytes, reconnector.form);
+      const cleanStart = connect.cleanStart || this.freshStart.discards(reconnector.url, connect.version);
+      connection.start({ ...connect, cleanStart });
     } catch (error) {
       connection.close(0);
       this.ended({ kind: 'refused', reason: errorText(error), reasonCode: 0 });
@@ -418,24 +430,29 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     const { connection, options, parts, reconnector, requests } = this;
     if (connection === null) return;
     const { version, bridgeBit } = connection;
-    const resumed = this.session.opened(`${this.clientId} ${reconnector.url}`, present) && !this.trialBeganSession;
+    const isUsable = this.freshStart.opened(reconnector.url, version, present);
+    const identity = `${this.clientId} ${reconnector.url}`;
+    const resumed = isUsable && this.session.opened(identity, present) && !this.trialBeganSession;
     const isTrial = !reconnector.opened();
     this.trialBeganSession = isTrial && !resumed;
-    if (isTrial) {
+    if (isTrial || !isUsable) {
       connection.close(GOODBYE_MS);
       this.release();
+      if (!isTrial) reconnector.redial();
       return;
     }
     this.link = connection;
     this.receiver = new RemoteReceiver(connection, options, parts, this.session, this.subscriptions);
     this.receiver.deaf = this.deaf;
+    if (resumed && options.impliedSession) this.receiver.keptValues = new KeptValues(connection, options);
     this.connects.value++;
     this.connectedAt = parts.clock.now();
     this.absence?.cancel();
     this.absence = null;
     if (this.stall === null) this.setDraining(true);
+    const isByChoice = this.startWindowWatch(connection);
     const [best] = connectForms(options);
-    if ((version !== best.version || bridgeBit !== best.bridgeBit) && !this.warnedOfFallback) {
+    if ((version !== best.version || bridgeBit !== best.bridgeBit) && !isByChoice && !this.warnedOfFallback) {
       this.warnedOfFallback = true;
       parts.log('warn', 'MQB-FALLBACK', {
         ...this.labels,
@@ -488,6 +505,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     this.requests.tick(nowMs);
     this.requests.flush();
     this.watchProgress(sender.tick(nowMs) ?? this.blockage);
+    this.watchWindow(nowMs);
     if (nowMs >= this.renewMs && this.link !== null && !this.stopped) this.renew(nowMs);
     return sender.inflight > 0 || this.requests.singly;
   }
@@ -496,6 +514,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     const { link, requests } = this;
     const { kind } = end;
     this.release();
+    if (link !== null) this.chosenVersion = null;
     this.subscriptions.detach(link !== null);
     if (link === null) {
       this.unopened(end);
@@ -538,12 +557,13 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
   }
 
   private failed(state: 'retrying' | 'error', error: string, end: ConnectionEnd | null, mended: boolean): void {
+    this.isSwitching = false;
     if (this.stopped) return;
     const server = maskUrl(this.reconnector.url);
     this.enter(state, error, { server, error, again_ms: this.reconnector.again(end, mended) });
   }
 
-  /** Replaces the connection before its token runs out, at a moment when no message is in flight. */
+  /** Replaces the connection, for a new token or another version, at a moment when no message is in flight. */
   private renew(nowMs: number): void {
     const { sender } = this;
     sender.stopSending();
@@ -551,10 +571,48 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     this.hangUp();
     this.subscriptions.detach(true);
     this.requests.detach(false);
-    sender.detach({ kind: 'abandoned', reason: 'the token was renewed', reasonCode: 0 }, true);
+    sender.detach({ kind: 'abandoned', reason: 'the connection was replaced', reasonCode: 0 }, true);
     this.expectReturn();
     this.state = 'starting';
-    this.reconnector.again(null, true);
+    this.isSwitching = this.chosenVersion !== null;
+    if (this.chosenVersion === 4) this.reconnector.leaveFive();
+    if (this.isSwitching) this.reconnector.redial();
+    else this.reconnector.again(null, true);
+  }
+
+  /** Returns whether the new connection has 3.1.1 because of the remote's window. */
+  private startWindowWatch({ version, receiveMaximum }: RemoteConnection): boolean {
+    const hasChosenOlder = this.chosenVersion === 4;
+    // If the remote has not taken 3.1.1, it is not asked again while this connection lasts.
+    const watched = hasChosenOlder === version < 5 ? (receiveMaximum ?? this.windowWatch?.receiveMaximum) : undefined;
+    this.windowWatch = watched === undefined ? null : new WindowWatch(watched);
+    this.chosenVersion = null;
+    this.isSwitching = false;
+    return hasChosenOlder && version < 5;
+  }
+
+  /** Changes to 3.1.1 while the remote's Receive Maximum is too small for the line, and back afterwards. */
+  private watchWindow(nowMs: number): void {
+    const { windowWatch: watch, link, direct, options } = this;
+    if (watch === null || link === null || direct === null || this.chosenVersion !== null) return;
+    watch.tick(nowMs, direct, link.roundTripMs);
+    if (link.version < 5) {
+      // A clean session would miss the commands that come between the two connections.
+      const missesCommands = options.cleanStart && (options.subscription.length > 0 || options.transparent);
+      if (watch.suffices && !missesCommands) this.chosenVersion = 5;
+    } else if (watch.isTooSmall) {
+      const isFree = options.protoVer === null && options.preset === 'none' && options.timestamps !== true;
+      if (isFree && !direct.needsFive) this.chosenVersion = 4;
+      else if (this.warnedOfWindow) return;
+      this.warnedOfWindow = true;
+      const fields = {
+        receive_maximum: watch.receiveMaximum,
+        proto_ver: this.chosenVersion ?? 5,
+        queued: direct.length,
+      };
+      this.parts.log('warn', 'MQB-WINDOW', { ...this.labels, ...fields });
+    }
+    if (this.chosenVersion !== null) this.renewMs = nowMs;
   }
 
   // ---- what others see of its state

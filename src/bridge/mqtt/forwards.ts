@@ -26,7 +26,7 @@ import { BRIDGE_METRICS, DROPS, type DropReason, RuleCounters } from '../counter
 import { Traced } from '../trace.ts';
 import type { BridgeSender, Obstacle } from './bridge-sender.ts';
 import { newRemoteMessage, type RemoteMessage } from './connection.ts';
-import { type BridgeTrail, type GuardUser, type HeldForward, LOOP_PAUSE_MS, LoopGuard } from './loops.ts';
+import { type GuardUser, type HeldForward, LOOP_PAUSE_MS, LoopGuard } from './loops.ts';
 import type { UnreportedLosses } from './losses.ts';
 import type { MqttBridgeOptions, MqttForward, MqttParts } from './options.ts';
 import { type LineUse, Overload } from './overload.ts';
@@ -35,6 +35,7 @@ import { forResponder, type ReturnPath } from './responses.ts';
 import type { RemoteSender } from './sender.ts';
 import { type Stamper, stampIn, withoutStamp } from './stamps.ts';
 import { TopicMapper } from './topic.ts';
+import type { BridgeTrail } from './trail.ts';
 
 /** What a rule does to a message unless it says otherwise. */
 const PLAIN = {
@@ -89,6 +90,8 @@ export interface ForwardsHost {
   readonly subscriptions: ReturnPath;
   /** null while there is no open connection. */
   readonly link: LineUse | null;
+  /** The bridge is between two connections of different versions, which is no outage. */
+  readonly isSwitching: boolean;
 }
 
 /** How one rule turns a local message into a remote one. */
@@ -277,8 +280,8 @@ export class Forwards implements GuardUser, ReturnPath {
     const { queue, guard, host } = this;
     const { topic, origin } = publication;
     if (this.firstMatch && this.shadowed(rule, topic)) return;
-    const returns = origin.bridge === queue.name && !this.restoring;
-    if (returns || (this.options.loopGuard && this.trail.crossed(publication.properties))) {
+    const returns = origin.bridge === queue.name;
+    if (returns ? !this.restoring : this.options.loopGuard && this.trail.crossed(publication.properties, topic)) {
       if (!returns) this.circled(topic);
       this.drop(rule, 'loop', topic, origin);
       return;
@@ -362,7 +365,8 @@ export class Forwards implements GuardUser, ReturnPath {
   /** Whether a message is dropped because the remote is unreachable. */
   private away(qos: Qos): boolean {
     const { queueOffline, retryQos0 } = this.options;
-    return this.host.link === null && (queueOffline === false || (qos === 0 && !retryQos0));
+    const { link, isSwitching } = this.host;
+    return link === null && !isSwitching && (queueOffline === false || (qos === 0 && !retryQos0));
   }
 
   /** Why a message is not worth queueing, or null. */
@@ -475,11 +479,11 @@ export class Forwards implements GuardUser, ReturnPath {
   /** Turns the local message in `out` into the remote one. */
   private apply(mapping: Mapping, out: RemoteMessage): Obstacle | null {
     const { options, mapper } = mapping;
-    const { payload, payloadStart, payloadEnd } = out;
+    const { topic, payload, payloadStart, payloadEnd } = out;
     const qos = mapping.qos(out.qos);
     out.qos = qos < this.maxQos ? qos : this.maxQos;
     out.retain = options.retain ?? out.retain;
-    const mapped = mapper.mapMessage(out.topic, payload, payloadStart, payloadEnd, options.fallbackTopic);
+    const mapped = mapper.mapMessage(topic, payload, payloadStart, payloadEnd, options.fallbackTopic);
     if (typeof mapped !== 'string') return mapped === null ? INVALID : MISSING;
     if (this.excludes(mapped)) return EXCLUDED;
     out.topic = this.dialect.topic(mapped, this.host.clientId);
@@ -496,7 +500,7 @@ export class Forwards implements GuardUser, ReturnPath {
     out.properties = forResponder(out.properties, this.host.subscriptions);
     // A batch carries properties in every version.
     const carriesMarks = (this.options.protoVer ?? 5) === 5 || this.host.direct === null;
-    if (this.options.loopGuard && carriesMarks) out.properties = this.trail.marked(out.properties);
+    if (this.options.loopGuard && carriesMarks) out.properties = this.trail.marked(out.properties, topic, out.topic);
     return null;
   }
 

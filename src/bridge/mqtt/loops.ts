@@ -1,55 +1,12 @@
-// Keeps messages from circling between brokers. Used by forwards.ts and subscriptions.ts;
+// Keeps messages from circling between brokers where they carry no marks (trail.ts). Source:
 // docs/concepts/mqtt-bridges.md, "Loops".
 //
-//   BridgeTrail  5.0: the User Property tidegate-via lists the marks of the bridges crossed, separated by commas
 //   EchoFilter   before 5.0, without the bridge bit: recognizes what the remote sends straight back
 //   LoopGuard    before 5.0: holds a message that repeats for a trial, and pauses the rule if it proves to be a loop
-import { randomBytes } from 'node:crypto';
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { Hold, Message, Publication } from '../../mqtt/message.ts';
-import type { Properties } from '../../mqtt/property.ts';
 import { RepeatDetector } from '../repeats.ts';
 import { StoredLoopTest, type StoredLoopUser } from './stored-loop.ts';
-
-// ---- marks
-
-const VIA = 'tidegate-via';
-/** Hop limit; catches loops through bridges whose marks changed in a restart. */
-const MOST_HOPS = 16;
-const MARK_BYTES = 6;
-/** Length of a mark in base64url. */
-const MARK_CHARACTERS = 8;
-
-export class BridgeTrail {
-  /** Unguessable, and unique per bridge and process. */
-  readonly mark = randomBytes(MARK_BYTES).toString('base64url');
-  /** Used for messages that have no properties. Frozen, so that the connection encodes it once. */
-  private readonly alone: Properties = Object.freeze<Properties>({ userProperties: [[VIA, this.mark]] });
-
-  /** Whether a message has crossed this bridge before, or too many. */
-  crossed(properties: Properties | null): boolean {
-    const path = pathOf(properties);
-    if (path === null) return false;
-    if (path.length >= MOST_HOPS * (MARK_CHARACTERS + 1) - 1) return true;
-    return `,${path},`.includes(`,${this.mark},`);
-  }
-
-  /** The properties with this bridge added. */
-  marked(properties: Properties | null): Properties {
-    if (properties === null) return this.alone;
-    const path = pathOf(properties);
-    const others = (properties.userProperties ?? []).filter(([name]) => name !== VIA);
-    const value = path === null ? this.mark : `${path},${this.mark}`;
-    return { ...properties, userProperties: [...others, [VIA, value]] };
-  }
-}
-
-function pathOf(properties: Properties | null): string | null {
-  const pairs = properties?.userProperties;
-  if (pairs === undefined) return null;
-  for (const [name, value] of pairs) if (name === VIA) return value;
-  return null;
-}
 
 // ---- echoes
 

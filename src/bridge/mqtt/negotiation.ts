@@ -80,6 +80,8 @@ export class Negotiation {
   private readonly bit: BridgeBit;
   private five: keyof typeof FIVE_ATTEMPTS = 'untested';
   private failures = 0;
+  /** The bridge has left MQTT 5 by choice, and has not connected since. */
+  private hasLeftFive = false;
 
   constructor(options: MqttBridgeOptions) {
     const forms = connectForms(options);
@@ -102,7 +104,15 @@ export class Negotiation {
     if (!isFive) this.bit.opened();
     this.five = isFive ? 'accepted' : 'doubted';
     this.failures = 0;
+    this.hasLeftFive = false;
     return !isTrial;
+  }
+
+  /** The next connection is to use 3.1.1, if the server takes that. */
+  leaveFive(): void {
+    this.five = 'doubted';
+    this.failures = FIVE_ATTEMPTS.doubted;
+    this.hasLeftFive = true;
   }
 
   /** The current attempt has ended without a session. Returns whether the next one has a lower form. */
@@ -110,7 +120,7 @@ export class Negotiation {
     const { version, bridgeBit } = this.form;
     if (version < 5) this.bit.failed(kind);
     else if (kind === 'version') this.five = 'refused';
-    if (version < 5 ? kind !== 'refused' : mayBeVersion(reasonCode)) this.failures++;
+    if (version < 5 ? kind !== 'refused' || this.hasLeftFive : mayBeVersion(reasonCode)) this.failures++;
     // The server is there, so it can be asked for MQTT 5 without a trial.
     if (bridgeBit && kind === 'version' && this.five !== 'doubted') this.failures = 0;
     const next = this.form;

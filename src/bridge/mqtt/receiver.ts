@@ -18,11 +18,13 @@ import {
   isReasonCode,
   PROTOCOL_ERROR,
   reasonText,
+  SUCCESS,
   TOPIC_ALIAS_INVALID,
 } from '../../mqtt/reason.ts';
 import { isTopicName } from '../../mqtt/topic.ts';
 import type { DropReason } from '../counters.ts';
 import type { Flaw, RemoteConnection } from './connection.ts';
+import type { KeptValues } from './kept-values.ts';
 import type { MqttBridgeOptions } from './options.ts';
 import { dialectOf } from './presets.ts';
 import type { RemoteSession, Takers } from './session.ts';
@@ -47,6 +49,8 @@ export interface LocalSide {
   receive(publication: Publication, identifiers: readonly number[] | null, takers: Takers | null): number | Deferred;
   /** The hold on the acknowledgement of the message just received. */
   readonly hold: Hold | null;
+  /** Whether a message on this remote topic counts as retained even without the flag. */
+  isRetained(topic: string): boolean;
   /** Counts a message that is given up without being published. */
   skip(topic: string, reason: DropReason, bytes: number): void;
 }
@@ -62,13 +66,15 @@ interface Postponed {
   readonly packetId: number;
   readonly identifiers: readonly number[] | null;
   readonly takers: Takers | null;
-  /** The reason code that refuses it unseen, or 0. */
-  readonly refusal: number;
+  /** The reason code that answers it unseen, or null. */
+  readonly refusal: number | null;
 }
 
 export class RemoteReceiver {
   /** Ignore further messages; unacknowledged, they stay at the remote. */
   deaf = false;
+  /** Set if the connection resumes an implied session. */
+  keptValues: KeptValues | null = null;
   private readonly connection: RemoteConnection;
   private readonly options: MqttBridgeOptions;
   private readonly parts: { readonly clock: Clock; readonly turn: Turn };
@@ -119,7 +125,7 @@ export class RemoteReceiver {
     }
     if (!isTopicName(publication.topic)) throw new ProtocolError(PROTOCOL_ERROR, 'PUBLISH without a topic name');
     if (flaw !== null) this.inbound.skip(publication.topic, flaw.reason, flaw.packetBytes);
-    const refusal = flaw === null ? 0 : IMPLEMENTATION_SPECIFIC_ERROR;
+    const refusal = flaw !== null ? IMPLEMENTATION_SPECIFIC_ERROR : this.isNews(publication) ? null : SUCCESS;
     let takers: Takers | null = null;
     if (identifiers !== null && identifiers.length > 1)
       takers = qos === 2 ? this.session.takersOf(packetId, publication.dup) : new Map();
@@ -169,10 +175,19 @@ export class RemoteReceiver {
     this.resendTimer?.cancel();
     this.pending.clear();
     for (const { message, refusal } of this.postponed) {
-      if (refusal === 0 && (this.options.cleanStart || message.qos === 0))
+      if (refusal === null && (this.options.cleanStart || message.qos === 0))
         this.inbound.skip(message.topic, 'store-full', message.payload.length);
     }
     this.postponed.clear();
+  }
+
+  private isNews(publication: Publication): boolean {
+    const { keptValues, inbound } = this;
+    if (keptValues === null) return true;
+    const { topic, retain, payloadStart, payloadEnd } = publication;
+    const verdict = keptValues.judge(publication, retain || inbound.isRetained(topic));
+    if (verdict === 'outdated') inbound.skip(topic, 'conflated', payloadEnd - payloadStart);
+    return verdict === 'new';
   }
 
   /** Publishes and answers a message, unless it must be offered again. */
@@ -180,7 +195,7 @@ export class RemoteReceiver {
     publication: Publication,
     identifiers: readonly number[] | null,
     takers: Takers | null,
-    refusal: number,
+    refusal: number | null,
   ): Deferred | null {
     const { session, inbound } = this;
     const { qos, packetId } = publication;
@@ -189,7 +204,7 @@ export class RemoteReceiver {
       this.answer(PUBREC, packetId, 0, session.again(packetId));
       return null;
     }
-    if (refusal !== 0) {
+    if (refusal !== null) {
       if (qos > 0) this.answer(qos === 1 ? PUBACK : PUBREC, packetId, refusal, null);
       return null;
     }

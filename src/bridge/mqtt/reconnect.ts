@@ -144,11 +144,20 @@ export class Reconnector {
     server.doubtedSinceMs = null;
     const stays = server.negotiation.opened();
     if (stays) this.openedMs = this.parts.clock.mono();
-    else {
-      this.backoff.reset();
-      this.schedule(this.backoff.next());
-    }
+    else this.redial();
     return stays;
+  }
+
+  /** As in Negotiation. */
+  leaveFive(): void {
+    this.servers[this.index].negotiation.leaveFive();
+  }
+
+  /** The bridge has ended a sound connection, and needs another to the same server. */
+  redial(): void {
+    this.openedMs = null;
+    this.backoff.reset();
+    this.schedule(this.backoff.next());
   }
 
   /**

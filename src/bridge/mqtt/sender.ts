@@ -101,6 +101,9 @@ class Exchange implements RemoteMessage {
 
 export class RemoteSender extends BridgeSender {
   inflight = 0;
+  /** As in DispatchTarget: the remote's rights go by topic. */
+  readonly refusesByTopic = true;
+  private hasBeenRefused = false;
   /** No further message is written while the connection has this much unsent output. */
   private writerBytes = WINDOW_BYTES;
   private held = false;
@@ -148,6 +151,11 @@ export class RemoteSender extends BridgeSender {
 
   override get length(): number {
     return this.queue.depth - this.provisional.size;
+  }
+
+  /** Whether 3.1.1 would hide refusals, or have a window for QoS 2 that is no larger. */
+  get needsFive(): boolean {
+    return this.hasBeenRefused || this.features.qos2 || this.unreleased > 0;
   }
 
   override configure(options: MqttBridgeOptions): void {
@@ -633,6 +641,7 @@ export class RemoteSender extends BridgeSender {
   /** A refusal ends the exchange [MQTT-4.4.0-2], so the next attempt is a new PUBLISH with a new packet id. */
   private refused(exchange: Exchange, reasonCode: number): void {
     const reason = `the remote broker refuses it${renamed(exchange)}: ${reasonText(reasonCode)}`;
+    this.hasBeenRefused = true;
     this.window.failed();
     this.end(exchange);
     this.forget(exchange.delivery.entry);

@@ -60,6 +60,11 @@ export class RemoteSession {
     this.identity = restored?.session.username ?? null;
   }
 
+  /** Whether this process or its store has seen the session, and so knows its filters. */
+  get isKnown(): boolean {
+    return this.identity !== null;
+  }
+
   /**
    * Called on connect. Returns true if the session resumes: the remote has kept one (`present`) and it has the same
    * identity.

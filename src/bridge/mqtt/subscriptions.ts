@@ -20,13 +20,13 @@ import { subscribePacket } from './connect.ts';
 import type { RemoteMessage } from './connection.ts';
 import { CopyFilter, identifierOf } from './copies.ts';
 import { Echoes } from './echoes.ts';
-import type { BridgeTrail } from './loops.ts';
 import type { MqttBridgeOptions, MqttParts, MqttSubscription } from './options.ts';
 import type { LocalSide } from './receiver.ts';
 import { outcomeText, type RequestOutcome, type Requests } from './requests.ts';
 import { forResponder, type ReturnPath } from './responses.ts';
 import type { RemoteSession, Takers } from './session.ts';
 import { mappedFilter, TopicMapper } from './topic.ts';
+import type { BridgeTrail } from './trail.ts';
 import { Transparent } from './transparent.ts';
 
 const MAX_RETAINED_TOPICS = 100_000;
@@ -104,7 +104,7 @@ export class Subscriptions implements LocalSide, ReturnPath {
     this.trail = trail;
     this.session = session;
     this.forwards = forwards;
-    this.echoes = new Echoes(requests, () => parts.clock.mono(), trail.mark);
+    this.echoes = new Echoes(requests, () => parts.clock.mono(), trail.id);
     this.version = options.protoVer ?? 5;
     this.labels = { bridge: options.name, type: 'mqtt' };
     this.source = `mqtt:${options.name}`;
@@ -251,6 +251,10 @@ export class Subscriptions implements LocalSide, ReturnPath {
     return SUCCESS;
   }
 
+  isRetained(topic: string): boolean {
+    return this.retainedTopics.has(topic);
+  }
+
   skip(topic: string, reason: DropReason, bytes: number): void {
     this.count(topic, reason);
     this.warn('warn', 'MQB-DROPPED', { ...this.labels, reason, topic, bytes });
@@ -307,7 +311,7 @@ export class Subscriptions implements LocalSide, ReturnPath {
     const { counters, options, mapper } = rule;
     const { buffer, payloadStart, payloadEnd, properties } = publication;
     // No Local only stops direct echoes; this catches longer loops.
-    if (options.noLocal && this.options.loopGuard && this.trail.crossed(properties))
+    if (options.noLocal && this.options.loopGuard && this.trail.crossed(properties, publication.topic))
       return this.drop(counters, 'loop', publication.topic, SUCCESS);
     const topic = mapper.mapMessage(publication.topic, buffer, payloadStart, payloadEnd, options.fallbackTopic);
     if (typeof topic !== 'string') {
@@ -366,7 +370,8 @@ export class Subscriptions implements LocalSide, ReturnPath {
     if (client === null) return { kind: 'later', reason: 'stopped', reasonCode: 0x80, ready: null };
     const { bytes, start, end } = this.traced;
     const properties = forResponder(this.traced.properties, this.forwards);
-    const marked = options.loopGuard && this.version === 5 ? this.trail.marked(properties) : properties;
+    const marked =
+      options.loopGuard && this.version === 5 ? this.trail.marked(properties, from.topic, topic) : properties;
     const key = from.retain && this.version === 5 && asked.retainAsPublished ? `${from.topic}\0${topic}` : null;
     const isUpdate = key !== null && (asked.retainHandling === 2 || this.fetchedTopics.has(key));
     // Otherwise RETAIN may mark a value that the remote has had for an unknown time.

@@ -373,6 +373,7 @@ export function buildMqttBridge(name: string, block: MqttKeys, sink: Sink): Mqtt
     name,
     enable: own.enable && !isQuic,
     maxSendQueueLen: sink.written(block, 'max_send_queue_len') ? own.maxSendQueueLen : null,
+    ...(own.preset === 'none' && sink.member(block, 'clean_start')?.implied ? { impliedSession: true } : {}),
     will: will === null ? null : mqttWill(will),
     tls: mqttTls(block, kind, sink),
     alpn: block.ssl?.enable ? block.ssl.alpn : [],

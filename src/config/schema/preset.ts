@@ -119,6 +119,7 @@ export function withRemotePreset<T>(key: Key<T>): Key<T> {
 
 /** Seconds; the most that AWS IoT Core and Event Grid grant by default. */
 const SESSION_EXPIRY = '3600';
+const COMPETING = /^\$(?:share|queue|exclusive)\//;
 const WITHOUT_SYS = ['aws-iot', 'azure-event-grid'];
 
 /**
@@ -126,12 +127,19 @@ const WITHOUT_SYS = ['aws-iot', 'azure-event-grid'];
  * because a session does not hold those that were published at QoS 0.
  */
 function withKeptSession(node: BlockNode): BlockNode {
-  if (textOf(node, 'clientid') === '' || textOf(node, 'clean_start') !== '') return node;
+  if (textOf(node, 'clientid') === '' || textOf(node, 'clean_start') !== '' || competes(node)) return node;
   const fields = new Map(node.fields);
   fields.delete('clean_start');
   return withRuleDefaults(withDefaults({ ...node, fields }, { clean_start: 'false' }), 'subscription', {
     stored: 'true',
   });
+}
+
+/** Whether a rule competes with other clients. An absent session would keep its share of their messages. */
+function competes({ fields }: BlockNode): boolean {
+  const rules = fields.get('subscription')?.value;
+  const items = rules === undefined ? [] : rules.kind === 'list' ? rules.items : [rules];
+  return items.some((rule) => rule.kind === 'block' && COMPETING.test(textOf(rule, 'remote_topic')));
 }
 
 function remoteFilled(node: BlockNode, name: string): BlockNode {

@@ -948,7 +948,7 @@ describe('loops', () => {
     b.publish('up/a', 'first', 1);
     const { properties } = await call.publish();
     const mark = properties?.userProperties?.[0];
-    expect(mark).toEqual(['tidegate-via', expect.stringMatching(/^[\w-]{8}$/)]);
+    expect(mark).toEqual(['tidegate-via', expect.stringMatching(/^[\w-]{10}$/)]);
     const nobody = { kind: 'client', clientId: 'x', username: null, bridge: null } as const;
     b.broker.publish('up/a', 'back', 1, false, nobody, { userProperties: [['tidegate-via', `other,${mark?.[1]}`]] });
     b.broker.publish('up/a', 'far', 1, false, nobody, { userProperties: [['tidegate-via', 'x'.repeat(200)]] });
