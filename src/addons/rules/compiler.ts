@@ -34,8 +34,8 @@ export interface CompiledRule {
   readonly value: Expression | null;
   readonly time: Expression | null;
   /**
-   * Set if `where` tests what `changed` watches: the rest of `where`. A message that fails `where` but passes this one
-   * still shows that the value has changed.
+   * Set if `where` leaves `changed` only one value: the rest of `where`. A message that fails `where` but passes this
+   * one still shows that the value has changed.
    */
   readonly observes: Expression | null;
   /** Message variables that the expressions and templates read. */
@@ -91,7 +91,7 @@ export class Compiler {
     const watched = changed?.paths ?? [];
     const sources = sourcesOf(options, watched, problems);
     if (problems.length > 0) return problems;
-    const rest = where === null || changed === null ? null : conditionApartFrom(where.source, watched);
+    const rest = where === null || changed === null ? null : conditionApartFrom(where.source, changed.source);
     const observes = rest === null ? null : expression('where', rest);
     const expressions = [each, where, changed, value, time, ...set.map(([, one]) => one)].filter((one) => one !== null);
     const names = new Set(expressions.flatMap((one) => [...one.names]));

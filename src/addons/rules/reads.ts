@@ -1,5 +1,6 @@
 // Which parts of a message an expression reads. From that, compiler.ts decides how `where`, `changed` and the fields of
 // `to` work together. Pure.
+import { isDeepStrictEqual } from 'node:util';
 import { type ASTNode, Environment, serialize } from '@marcbachmann/cel-js';
 import { isNode, type SyntaxNode } from './loop-cost.ts';
 
@@ -18,14 +19,35 @@ export function overlaps(path: FieldPath, paths: readonly FieldPath[]): boolean 
 }
 
 /**
- * The part of a condition that selects messages without looking at these paths: its terms between && that read none of
- * them. null if no term reads any.
+ * If `where` leaves `changed` only one possible value, as in an alarm that has the same test in both: the terms between
+ * && of `where` that have no part in that. null if `changed` can vary among the messages that pass.
  */
-export function conditionApartFrom(condition: string, paths: readonly FieldPath[]): string | null {
-  const terms = termsOf(treeOf(condition));
-  const apart = terms.filter((term) => !pathsBelow(term).some((path) => overlaps(path, paths)));
-  if (apart.length === terms.length) return null;
+export function conditionApartFrom(where: string, changed: string): string | null {
+  const terms = termsOf(treeOf(where));
+  const fixing = new Set<SyntaxNode>();
+  const isFixed = (node: unknown): boolean => {
+    if (pathsBelow(node).length === 0) return true;
+    if (!isNode(node)) return Array.isArray(node) && node.every(isFixed);
+    const term = terms.find((one) => fixedBy(one).some((fixed) => isDeepStrictEqual(shapeOf(fixed), shapeOf(node))));
+    if (term !== undefined) fixing.add(term);
+    return term !== undefined || (pathOf(node) === null && isFixed(node.args));
+  };
+  if (!isFixed(treeOf(changed)) || fixing.size === 0) return null;
+  const apart = terms.filter((term) => !fixing.has(term));
   return apart.map((term) => `(${serialize(term as ASTNode)})`).join(' && ') || 'true';
+}
+
+/** The expressions whose value is known if this term is true: itself, and what it equates with a constant. */
+function fixedBy(term: SyntaxNode): SyntaxNode[] {
+  const sides = term.op === '==' ? (term.args as SyntaxNode[]) : [];
+  return [term, ...sides.filter((_, i) => pathsBelow(sides[1 - i]).length === 0)];
+}
+
+/** A syntax tree without its positions, and with one spelling for each field. */
+function shapeOf(node: unknown): unknown {
+  if (Array.isArray(node)) return node.map(shapeOf);
+  if (!isNode(node)) return typeof node === 'bigint' ? Number(node) : node;
+  return pathOf(node) ?? { op: node.op, args: shapeOf(node.args) };
 }
 
 function treeOf(source: string): SyntaxNode {

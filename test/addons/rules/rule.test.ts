@@ -90,10 +90,11 @@ const WET = { t: 10, kind: 'wet' };
 
 test.each<[string, string, unknown[], number[]]>([
   ['payload.t > 25', 'payload.t > 25', heats(26, 27, 20, 28), [0, 3]],
-  ['payload["t"] > 25', 'payload.?t.orValue(0)', heats(26, 26, 20, 26), [0, 3]],
+  ['payload["t"]>25.0', "payload.t > 25 ? 'hot' : 'fine'", heats(26, 27, 20, 28), [0, 3]],
+  ['payload.t > 25 && payload.t < 99', 'payload.t < 99 && payload.t > 25', heats(26, 27, 120, 28), [0, 3]],
+  ['payload.t > -100 && payload.t > 25', 'payload.t > 25', heats(26, -127, 27, 20, 28), [0, 4]],
   ['payload > 25', 'payload > 25', [26, 27, 20, 28], [0, 3]],
   ["payload == 'open'", 'rawPayload', ['open', 'open', 'shut', 'open'], [0, 3]],
-  ['payload.t > 25', 'payload', heats(26, 26, 20, 26), [0, 3]],
   ['payload.t > 25', 'payload.t > 25', [...heats(26), {}, ...heats(27)], [0]],
   // A message of another kind says nothing about the value.
   ["payload.kind == 'heat'", 'payload.t', [...heats(26), WET, ...heats(26)], [0]],
@@ -102,9 +103,14 @@ test.each<[string, string, unknown[], number[]]>([
   expect(passing({ where, changed }, payloads)).toEqual(expected);
 });
 
-test('by keeps a value that hovers around the limit of where from passing again', () => {
-  const options = { where: 'payload.t > 25', changed: 'payload.t', by: 1 };
-  expect(passing(options, heats(25.1, 24.9, 25.1, 24, 25.1))).toEqual([0, 4]);
+test.each<[Partial<RuleOptions>, unknown[], number[]]>([
+  [{ where: 'payload.t > -100', changed: 'payload.t', by: 0.5 }, heats(20, -127, 20.1, -127, 20), [0]],
+  [{ where: "payload.t != 'unavailable'", changed: 'payload.t' }, heats('on', 'unavailable', 'on'), [0]],
+  [{ where: "payload.kind == 'heat'", changed: 'payload' }, [...heats(26), WET, ...heats(26)], [0]],
+  [{ where: 'payload.t > 25 || payload.t < 20', changed: 'payload.t > 25' }, heats(26, 24, 26, 19, 22, 26), [0, 3, 5]],
+  [{ where: 'payload.t > 25', changed: 'true' }, heats(26, 20, 26), [0]],
+])('a where that only filters hides its rejects from changed: %j', (options, payloads, expected) => {
+  expect(passing(options, payloads)).toEqual(expected);
 });
 
 test.each([
