@@ -33,7 +33,7 @@ export interface DatabaseColumn {
   readonly scale?: number;
   /** As in SQLite, it also stores values that are not of its kind, and its integers have 64 bits. */
   readonly isLoose?: boolean;
-  /** In SQLite: it has a type that is unknown there, such as JSON or STRING, or it has none and holds text. */
+  /** In SQLite: it has a type that is unknown there, such as JSON or STRING, or it holds text already. */
   readonly takesText?: boolean;
   /** It has no type, and no value yet that would tell whether it holds numbers. */
   readonly isUndecided?: boolean;

@@ -50,7 +50,7 @@ export function fitted(given: RowValue, column: DatabaseColumn, rounded: (column
   }
 }
 
-function holdsNumbers({ kind, takesText }: DatabaseColumn): boolean {
+export function holdsNumbers({ kind, takesText }: DatabaseColumn): boolean {
   return NUMERIC.includes(kind) && takesText !== true;
 }
 

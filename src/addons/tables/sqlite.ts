@@ -16,6 +16,7 @@ import {
   uniqueKeysOf,
   whereOf,
 } from './database.ts';
+import { holdsNumbers } from './fit.ts';
 import { onConflict, type Upsert } from './newest.ts';
 import { numberOf, query, type SqliteFile } from './sqlite-file.ts';
 
@@ -26,7 +27,7 @@ const INCREMENTAL_VACUUM = 2;
 /** New rows will soon fill this part of the file again, so it is not worth moving pages for. */
 const SPARE_PART = 0.1;
 const RECLAIMED_PAGES = 1000;
-/** What is read of a column without a type, each time that the table is described. It takes some milliseconds. */
+/** What is read of a column to learn what it holds. It takes some milliseconds. */
 const SAMPLE = { rows: 100_000, values: 1000, characters: 40 } as const;
 
 interface InsertedRows {
@@ -53,6 +54,8 @@ export class SqliteTable implements TableDatabase {
   private readonly table: string;
   /** By their text: libsql frees a statement only when it is collected. */
   private readonly inserts = new Map<string, Statement>();
+  /** The columns of numbers that were found without text. We write none into them, so one look is enough. */
+  private readonly textless = new Set<string>();
 
   constructor(file: SqliteFile, name: string) {
     this.file = file;
@@ -75,7 +78,9 @@ export class SqliteTable implements TableDatabase {
         columns: found.map(([name, type, hidden]) => {
           const column = columnOf(String(name), String(type), hidden !== 0);
           const isOwn = [JOB_ID, TIME].includes(column.name.toLowerCase());
-          return type === '' && !isOwn ? this.byItsValues(db, column, hasRowid) : column;
+          if (isOwn) return column;
+          if (type === '') return this.byItsValues(db, column, hasRowid);
+          return holdsNumbers(column) && this.hasText(db, column, hasRowid) ? { ...column, takesText: true } : column;
         }),
         uniqueKeys: uniqueKeysOf(indexed),
         serial: hasRowid ? { name: serial, kind: 'integer' } : null,
@@ -226,15 +231,29 @@ export class SqliteTable implements TableDatabase {
 
   /** A column without a type counts as one of numbers if its latest values are numbers. */
   private byItsValues(db: Database, column: DatabaseColumn, hasRowid: boolean): DatabaseColumn {
-    const order = hasRowid ? `ORDER BY ${ROW_ID} DESC` : '';
-    const latest = `SELECT ${quoted(column.name)} AS one FROM ${this.table} ${order} LIMIT ${SAMPLE.rows}`;
     const sql = `SELECT typeof(one), iif(typeof(one) = 'text', substr(one, 1, ${SAMPLE.characters}), NULL)
-      FROM (${latest}) WHERE one IS NOT NULL LIMIT ${SAMPLE.values}`;
-    const types = query(db, sql).flatMap(([type, text]) => (text !== null && isMissing(String(text)) ? [] : type));
-    if (types.length === 0) return { ...column, isUndecided: true };
-    return types.every((type) => type === 'integer' || type === 'real')
+      FROM (${this.latestOf(column, hasRowid)}) WHERE one IS NOT NULL LIMIT ${SAMPLE.values}`;
+    const found = query(db, sql);
+    if (found.length === 0) return { ...column, isUndecided: true };
+    const types = found.flatMap(([type, text]) => (text !== null && isMissing(String(text)) ? [] : type));
+    return types.length > 0 && types.every((type) => type === 'integer' || type === 'real')
       ? { ...column, kind: 'decimal' }
       : { ...column, takesText: true };
+  }
+
+  /** Whether a column of numbers has lately got other text than words for a missing value. It then takes both. */
+  private hasText(db: Database, column: DatabaseColumn, hasRowid: boolean): boolean {
+    if (this.textless.has(column.name) || column.isGenerated === true) return false;
+    const sql = `SELECT DISTINCT substr(one, 1, ${SAMPLE.characters})
+      FROM (${this.latestOf(column, hasRowid)}) WHERE typeof(one) = 'text' LIMIT ${SAMPLE.values}`;
+    if (query(db, sql).some(([text]) => !isMissing(String(text)))) return true;
+    this.textless.add(column.name);
+    return false;
+  }
+
+  private latestOf({ name }: DatabaseColumn, hasRowid: boolean): string {
+    const order = hasRowid ? `ORDER BY ${ROW_ID} DESC` : '';
+    return `SELECT ${quoted(name)} AS one FROM ${this.table} ${order} LIMIT ${SAMPLE.rows}`;
   }
 
   private insertOf(columns: readonly DatabaseColumn[]): string {

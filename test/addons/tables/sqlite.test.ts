@@ -125,6 +125,19 @@ it('keeps text in a column whose type SQLite does not know, or that holds text a
   expect((await rig.db.sql('SELECT * FROM loose LIMIT 2 OFFSET 3')).join()).toBe('off,off,off,unknown,unknown,unknown');
 });
 
+it('goes on giving text to the columns that an earlier release has given some', async () => {
+  await rig.db.sql(`CREATE TABLE mixed (worded, both NUMERIC, gappy NUMERIC);
+    INSERT INTO mixed VALUES (NULL, 21.5, 21.5), ('none', 'ON', 'unavailable')`);
+  await rig.use('mixed', 'worded = "payload.a", both = "payload.b", gappy = "payload.a"');
+  await rig.bench.send('mixed', ['{"a":"none","b":"OFF"}', '{"a":"NA","b":22}', '{"a":"hot"}']);
+  await rig.bench.drained('mixed');
+  expect(await rig.db.sql('SELECT worded, both, typeof(gappy) FROM mixed WHERE rowid > 2')).toEqual([
+    ['none', 'OFF', 'null'],
+    ['NA', '22', 'null'],
+  ]);
+  expect(await rig.bench.reasons('mixed')).toEqual([expect.stringContaining('"gappy" takes numbers')]);
+});
+
 it('drops the oldest rows of a full queue, and names the key', async () => {
   const { bench, db } = rig;
   await rig.use('small', undefined, 'queue.max_count = 10, commit_interval = 1h');
