@@ -10,6 +10,8 @@ export interface ArrivalTime {
 export const EPOCH = 'epoch';
 /** The time of a message that has waited somewhere without one. No boot has this name. */
 export const UNKNOWN_TIME: ArrivalTime = { boot: 'unknown', sinceMs: 0 };
+/** As unknown. This very object marks a retained value that a bridge has got in answer to its subscription. */
+export const FETCHED_TIME: ArrivalTime = { ...UNKNOWN_TIME };
 /** Later times, from the year 5138 on, are mistakes or damage. */
 export const LATEST_MS = 1e14;
 

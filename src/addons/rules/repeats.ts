@@ -61,7 +61,7 @@ export class Provenances {
     const fetch = this.fetches.of(message.origin);
     if (fetch === 0) return null;
     // The bridge's rule may have cleared the flag.
-    const digest = message.retain || message.arrived === UNKNOWN_TIME ? digestOf(message) : UNKNOWN;
+    const digest = message.retain || message.arrived?.boot === UNKNOWN_TIME.boot ? digestOf(message) : UNKNOWN;
     return { fetch, digest, isForeign: message.origin.kind === 'client', isRetained: this.fetches.repeats(message) };
   }
 }

@@ -5,7 +5,7 @@ import { remember } from '../../base/collections/bounded.ts';
 import type { Log } from '../../base/log/log.ts';
 import type { Cell, Metrics } from '../../base/metrics.ts';
 import type { LocalClient } from '../../broker/broker.ts';
-import { UNKNOWN_TIME } from '../../mqtt/arrival-time.ts';
+import { FETCHED_TIME, UNKNOWN_TIME } from '../../mqtt/arrival-time.ts';
 import { Hold, type Publication } from '../../mqtt/message.ts';
 import { type Deferred, failureLabel, type PublishOutcome } from '../../mqtt/outcome.ts';
 import type { Qos, SubscriptionRequest, Version } from '../../mqtt/packet.ts';
@@ -20,6 +20,7 @@ import { subscribePacket } from './connect.ts';
 import type { RemoteMessage } from './connection.ts';
 import { CopyFilter, identifierOf } from './copies.ts';
 import { Echoes } from './echoes.ts';
+import { RunningFetches } from './fetches.ts';
 import type { MqttBridgeOptions, MqttParts, MqttSubscription } from './options.ts';
 import type { LocalSide } from './receiver.ts';
 import { outcomeText, type RequestOutcome, type Requests } from './requests.ts';
@@ -31,7 +32,7 @@ import { Transparent } from './transparent.ts';
 
 const MAX_RETAINED_TOPICS = 100_000;
 
-type RetainOptions = Pick<MqttSubscription, 'retainAsPublished' | 'retainHandling'>;
+type RetainOptions = Pick<MqttSubscription, 'retainAsPublished' | 'retainHandling'> & { remoteTopic?: string };
 const MIRRORED: RetainOptions = { retainAsPublished: true, retainHandling: 0 };
 
 class SubscriptionRule {
@@ -71,6 +72,7 @@ export class Subscriptions implements LocalSide, ReturnPath {
   private readonly copies = new CopyFilter();
   private readonly traced = new Traced();
   private readonly echoes: Echoes;
+  private readonly fetches: RunningFetches;
   /** That of the latest connection. */
   private version: Version;
   /** The remote topics that have come with RETAIN, if the remote may clear it on their updates. */
@@ -105,6 +107,7 @@ export class Subscriptions implements LocalSide, ReturnPath {
     this.session = session;
     this.forwards = forwards;
     this.echoes = new Echoes(requests, () => parts.clock.mono(), trail.id);
+    this.fetches = new RunningFetches(parts.clock);
     this.version = options.protoVer ?? 5;
     this.labels = { bridge: options.name, type: 'mqtt' };
     this.source = `mqtt:${options.name}`;
@@ -151,6 +154,7 @@ export class Subscriptions implements LocalSide, ReturnPath {
     // Subscriptions of another version lack the options of this one.
     if (form.version !== this.version) this.subscribed = false;
     this.version = form.version;
+    this.fetches.attach(resumed ? this.session.filters : null);
     this.echoes.attach(this.options, form, url, resumed);
     this.subscribeAll(resumed && this.subscribed && this.ungranted.size === 0);
     this.echoes.review(this.options);
@@ -184,6 +188,7 @@ export class Subscriptions implements LocalSide, ReturnPath {
 
   tick(nowMs: number): void {
     this.echoes.tick(nowMs);
+    this.fetches.tick();
   }
 
   // ---- messages
@@ -375,9 +380,13 @@ export class Subscriptions implements LocalSide, ReturnPath {
     const key = from.retain && this.version === 5 && asked.retainAsPublished ? `${from.topic}\0${topic}` : null;
     const isUpdate = key !== null && (asked.retainHandling === 2 || this.fetchedTopics.has(key));
     // Otherwise RETAIN may mark a value that the remote has had for an unknown time.
-    const arrived = !from.retain || isUpdate ? null : UNKNOWN_TIME;
+    const isOld = from.retain && !isUpdate;
+    const filter = asked.remoteTopic ?? null;
+    const isFetched = isOld && this.fetches.isAwaited(filter, from.topic, topic);
+    const arrived = isFetched ? FETCHED_TIME : isOld ? UNKNOWN_TIME : null;
     const outcome = client.publish(topic, bytes, start, end, qos, retain, marked, delayMs, false, arrived);
     if (outcome.kind !== 'accepted') return outcome;
+    if (isFetched) this.fetches.serve(filter, from.topic, topic);
     if (key !== null && !isUpdate) remember(this.fetchedTopics, key, true, MAX_RETAINED_TOPICS);
     this.also(outcome.hold);
     return outcome;
@@ -429,6 +438,7 @@ export class Subscriptions implements LocalSide, ReturnPath {
         if (!this.session.filters.has(topicFilter)) this.copies.forget(topicFilter);
         this.session.subscribing(topicFilter);
         this.fetchedTopics.clear();
+        this.fetches.subscribing(topicFilter, this.version < 5 ? 0 : request.retainHandling);
         if (request.retainHandling !== 2 || this.version < 5) this.parts.fetching?.(this.source);
         const lowered = { ...request, qos: Math.min(request.qos, this.options.maxQos) as Qos };
         const told = connection.identifiersAvailable ? identifier : 0;
@@ -444,6 +454,7 @@ export class Subscriptions implements LocalSide, ReturnPath {
     // Messages that waited in the session may have come since the SUBSCRIBE.
     this.fetchedTopics.clear();
     const refused = typeof outcome === 'number' && outcome < 0x80 ? null : outcomeText(outcome);
+    this.fetches.answered(topicFilter, refused === null);
     for (const rule of this.rules) if (rule.options.remoteTopic === topicFilter) rule.refused = refused;
     if (refused !== null)
       this.parts.log('warn', 'MQB-REFUSED', { ...this.labels, topic: topicFilter, reason: refused });
@@ -453,6 +464,7 @@ export class Subscriptions implements LocalSide, ReturnPath {
   private unsubscribe(topicFilter: string): void {
     this.ungranted.delete(topicFilter);
     this.removed.add(topicFilter);
+    this.fetches.unsubscribing(topicFilter);
     if (this.transparent !== null) this.forgetMirrored(topicFilter);
     this.requests.submit({
       what: `the end of the subscription to ${JSON.stringify(topicFilter)}`,

@@ -88,7 +88,7 @@ export class RulesControl implements RuleControl, Part {
 
   constructor(parts: RuleWiringParts) {
     this.parts = parts;
-    this.fetches = new RetainedFetches(parts.broker, parts.clock);
+    this.fetches = new RetainedFetches(parts.broker);
   }
 
   async prepare({ before, next: { config }, effects }: Transition): Promise<Prepared> {
