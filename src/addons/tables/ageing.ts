@@ -4,6 +4,7 @@
 import type { Boot, Clock } from '../../base/clock.ts';
 import { isRecord, parseJson } from '../../base/text/json.ts';
 import type { StateTables } from '../../broker/broker.ts';
+import { merged, overlap, type TimeSpan } from './spans.ts';
 
 /** 2020: an earlier time comes from a clock that had not been set. */
 export const DATED_MS = Date.UTC(2020, 0, 1);
@@ -37,8 +38,10 @@ export interface AgeLimit {
   readonly mark: RowMark | null;
   /** Whether `keep` has passed since the mark. If not, it is the first, and earlier rows have only their times. */
   readonly isMarkOld: boolean;
-  /** The earliest time from 2020 on that we have written within `keep`; Infinity if there is none. */
-  readonly earliestMs: number;
+  /** Cover the times from 2020 on of the rows that we have written within `keep`. */
+  readonly written: readonly TimeSpan[];
+  /** Whether new rows keep coming with the same old times as those of `keep` ago. */
+  readonly isStuck: boolean;
 }
 
 interface ClockStep {
@@ -49,7 +52,7 @@ interface ClockStep {
 interface Period extends RowMark {
   readonly agoMs: number;
   /** As in AgeLimit. */
-  readonly earliestMs?: number;
+  readonly written?: readonly TimeSpan[];
 }
 
 interface ClockNote {
@@ -65,8 +68,8 @@ export class Ageing {
   private readonly keepMs: number;
   private readonly clock: Clock;
   private readonly state: StateTables;
-  /** That of the current period, which spares reading the note for each batch. */
-  private earliestMs = Number.POSITIVE_INFINITY;
+  /** Those of the current period, which spares reading the note for each batch. */
+  private written: readonly TimeSpan[] = [];
 
   constructor(name: string, keepMs: number, clock: Clock, state: StateTables) {
     this.name = name;
@@ -90,12 +93,14 @@ export class Ageing {
     const { keepMs } = this;
     const { steps, periods = [] } = this.current();
     const mark = periods.at(0) ?? null;
-    return {
-      cutoffMs: this.clock.now() - Math.max(0, sumOf(steps)) - keepMs,
-      mark,
-      isMarkOld: mark !== null && mark.agoMs >= keepMs,
-      earliestMs: Math.min(...periods.map(({ earliestMs = Number.POSITIVE_INFINITY }) => earliestMs)),
-    };
+    const cutoffMs = this.clock.now() - Math.max(0, sumOf(steps)) - keepMs;
+    const isMarkOld = mark !== null && mark.agoMs >= keepMs;
+    const writtenIn = (some: readonly Period[]): TimeSpan[] => merged(some.flatMap(({ written = [] }) => written));
+    const lately = writtenIn(periods.filter(({ agoMs }) => agoMs < keepMs / 2)).filter(
+      ([ms]) => ms < cutoffMs - keepMs,
+    );
+    const isStuck = isMarkOld && lately.some((span) => mark.written?.some((old) => overlap(old, span)));
+    return { cutoffMs, mark, isMarkOld, written: writtenIn(periods), isStuck };
   }
 
   /** Takes a mark that has just been made, if a new period is due. */
@@ -105,18 +110,23 @@ export class Ageing {
     // The note waits for the clock to be set, and the time that the box was off would then be added to this mark.
     if (note.boot.id !== this.clock.boot().id) return;
     if ((periods.at(-1)?.agoMs ?? Number.POSITIVE_INFINITY) < PERIOD_PART * this.keepMs) return;
-    this.earliestMs = Number.POSITIVE_INFINITY;
+    this.written = [];
     this.save({ ...note, periods: [...periods, { serial, row, agoMs: 0 }] });
   }
 
-  /** Notes the earliest time of some rows that have been written. */
-  wrote(timeMs: number): void {
-    if (timeMs >= this.earliestMs) return;
+  /** Notes the times of some rows that have been written. */
+  wrote(spans: readonly TimeSpan[]): void {
+    if (spans.every(([first, last]) => this.written.some(([from, to]) => from <= first && last <= to))) return;
+    // Widened to a grid, a clock that runs changes the note only once in a period.
+    const gridMs = Math.ceil(PERIOD_PART * this.keepMs);
+    const wide = spans.map(
+      ([first, last]): TimeSpan => [first - (first % gridMs), last - (last % gridMs) + gridMs - 1],
+    );
     const note = this.current();
     const { periods = [] } = note;
     const last = periods.at(-1) ?? { serial: null, row: null, agoMs: 0 };
-    this.earliestMs = Math.min(timeMs, last.earliestMs ?? timeMs);
-    this.save({ ...note, periods: [...periods.slice(0, -1), { ...last, earliestMs: this.earliestMs }] });
+    this.written = merged([...(last.written ?? []), ...wide]);
+    this.save({ ...note, periods: [...periods.slice(0, -1), { ...last, written: this.written }] });
   }
 
   /** The note, brought up to now. */

@@ -40,6 +40,8 @@ export interface DatabaseColumn {
   readonly isBoolean?: boolean;
   /** A serial whose sequence this user may not read. New rows may get lower numbers than rows that were copied in. */
   readonly mayLag?: boolean;
+  /** With `mayLag`: how an operator gives that right. */
+  readonly grant?: string;
   /** The members of MySQL's ENUM or SET, which takes any other number for a member's position. */
   readonly members?: readonly string[];
   /** The database computes it. */
@@ -69,7 +71,8 @@ export interface BoundRow {
 /** before: as `<`, but only for a value that certainly is an earlier time. */
 export type RowCondition =
   | readonly [column: DatabaseColumn, test: 'IS NULL' | 'IS NOT NULL']
-  | readonly [column: DatabaseColumn, test: '<' | '<=' | '=' | '>=' | 'before', value: BoundValue];
+  | readonly [column: DatabaseColumn, test: '<' | '<=' | '=' | '>=' | 'before', value: BoundValue]
+  | readonly [column: DatabaseColumn, test: 'NOT BETWEEN', first: BoundValue, last: BoundValue];
 
 /**
  * refused: the database objects to one of the rows. repeat: the job id of one is there already. changed: the table or
@@ -139,9 +142,9 @@ export function whereOf(
   quote: (name: string) => string,
   bind: (value: BoundValue, column: DatabaseColumn) => string,
 ): string {
-  const tests = where.map(([column, test, value]) => {
-    const operand = value === undefined ? '' : ` ${bind(value, column)}`;
-    return `${quote(column.name)} ${test === 'before' ? '<' : test}${operand}`;
+  const tests = where.map(([column, test, ...values]) => {
+    const operands = values.map((value) => ` ${bind(value, column)}`).join(' AND');
+    return `${quote(column.name)} ${test === 'before' ? '<' : test}${operands}`;
   });
   return tests.join(' AND ') || 'TRUE';
 }

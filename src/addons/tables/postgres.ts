@@ -58,7 +58,9 @@ const DENIED_SEQUENCES = `SELECT name FROM pg_attribute, pg_get_serial_sequence(
   WHERE attrelid = to_regclass($1) AND attnum > 0 AND NOT attisdropped AND attidentity = ''
     AND NOT has_sequence_privilege(name, 'USAGE, UPDATE')`;
 const SEQUENCE = `SELECT seqincrement > 0 AND NOT seqcycle AS "isPlain", may AS "mayRead",
-    CASE WHEN may THEN pg_sequence_last_value(seqrelid)::text END AS last
+    CASE WHEN may THEN pg_sequence_last_value(seqrelid)::text END AS last,
+    format('GRANT USAGE ON SEQUENCE %s TO %I', seqrelid::regclass, current_user) AS "grant",
+    (SELECT NOT relhasrules AND NOT relrowsecurity FROM pg_class WHERE oid = to_regclass($1)) AS "mayReturn"
   FROM pg_sequence, has_sequence_privilege(seqrelid, 'SELECT, USAGE') may
   WHERE seqrelid = pg_get_serial_sequence($1, $2)::regclass`;
 
@@ -94,6 +96,9 @@ interface SequenceState {
   readonly mayRead: boolean;
   /** null until it has given a number. */
   readonly last: string | null;
+  readonly grant: string;
+  /** No rule or policy of the table could make RETURNING fail. */
+  readonly mayReturn: boolean;
 }
 
 class PostgresTable implements TableDatabase {
@@ -115,6 +120,8 @@ class PostgresTable implements TableDatabase {
   private readonly schema: string | null;
   /** By the name of an index: whether it is a unique one of job_id. */
   private readonly jobIndexes = new Map<string, boolean>();
+  /** A serial whose sequence we may not read. Our inserts return its values, which tells as much. */
+  private watched: { readonly name: string; last: string | null } | null = null;
 
   constructor({ url, table, password, passwordFile, tls }: ServerSettings, clock: Clock) {
     const env = password === null ? process.env : { ...process.env, PGPASSWORD: password };
@@ -139,10 +146,13 @@ class PostgresTable implements TableDatabase {
   async risingSerial(serial: DatabaseColumn): Promise<DatabaseColumn | null> {
     // The sequence is read second, since rows that come meanwhile move it on.
     const highest = await this.valueAt(serial, [[serial, 'IS NOT NULL']], -1);
-    const [{ isPlain, mayRead, last }] = await this.query<SequenceState>(SEQUENCE, [this.table, serial.name]);
+    const [state] = await this.query<SequenceState>(SEQUENCE, [this.table, serial.name]);
+    const { isPlain, mayRead, mayReturn, grant } = state;
     if (!isPlain) return null;
-    if (!mayRead) return { ...serial, mayLag: true };
-    return highest === null || (last !== null && BigInt(String(highest)) <= BigInt(last)) ? serial : null;
+    this.watched = mayRead || !mayReturn ? null : (this.watched ?? { name: serial.name, last: null });
+    const last = mayRead ? state.last : (this.watched?.last ?? null);
+    if (highest === null || (last !== null && BigInt(String(highest)) <= BigInt(last))) return serial;
+    return mayRead ? null : { ...serial, mayLag: true, grant: `run as the table's owner: ${grant}` };
   }
 
   async create(): Promise<void> {
@@ -246,10 +256,18 @@ class PostgresTable implements TableDatabase {
     };
     const end = upsert === null ? '' : onConflict(upsert, dialect);
     if (values.length > SERVER_LIMITS.parameters) throw new RowError('refused', 'too many values');
+    const { watched } = this;
+    const returning = watched === null ? '' : `RETURNING ${quoted(watched.name)}::text AS serial`;
     try {
-      const sql = `INSERT INTO ${this.table} AS stored ${names} VALUES ${tuples.join(',')} ${end}`;
-      await changing(this.connection.transact(sql, values, SERVER_LIMITS.answerMs, SERVER_LIMITS.idleSeconds));
+      const sql = `INSERT INTO ${this.table} AS stored ${names} VALUES ${tuples.join(',')} ${end} ${returning}`;
+      const { answerMs, idleSeconds } = SERVER_LIMITS;
+      const given = await changing(
+        this.connection.transact<{ serial: string | null }>(sql, values, answerMs, idleSeconds),
+      );
+      if (watched !== null) watched.last = given.at(-1)?.serial ?? null;
     } catch (error) {
+      // The column, or our right to read it, may be gone.
+      this.watched = null;
       const { code = '', constraint = '', message = '', routine } = causeOf(error);
       if (!REFUSED.test(code) && routine !== ROW_POLICY) throw error;
       const isRepeat = code === UNIQUE_VIOLATION && (await this.isJobIndex(constraint));

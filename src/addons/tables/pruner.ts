@@ -12,8 +12,10 @@ import {
   planByAge,
   planByCount,
   prunedTable,
+  sparing,
 } from './pruning.ts';
 import { RecentTimes } from './recent.ts';
+import { merged, spansOf, type TimeSpan } from './spans.ts';
 
 /** How many rows stay, and for how long; 0 = no limit. */
 export interface Retention {
@@ -39,8 +41,8 @@ export interface PruningForecast {
 export interface AgeNews {
   /** The table's last row, if it has just been looked for. */
   readonly mark?: RowMark;
-  /** The earliest time from 2020 on among the rows after it. */
-  readonly earliestMs?: number;
+  /** Cover the times from 2020 on of the rows after it. */
+  readonly written?: readonly TimeSpan[];
 }
 
 interface PrunerParts {
@@ -52,8 +54,11 @@ interface PrunerParts {
 
 /** Finding the boundary reads a whole index, so it is done only when the table has grown by this part of keep_rows. */
 const COUNTED_AFTER = 0.01;
-const NEVER = Number.POSITIVE_INFINITY;
-const HELD_UP = 'new rows have old times, and without a serial column they cannot be told from old rows';
+const HELD_UP = {
+  stuck: 'new rows keep coming with the times of old ones, which therefore stay',
+  undated: 'the age of rows without a time, or with one before 2020, is unknown',
+  renumbered: 'old rows that were restored, or written by others, stay until keep has passed; or delete them with SQL',
+} as const;
 
 export class Pruner {
   private readonly retention: Retention;
@@ -72,6 +77,7 @@ export class Pruner {
   private hasFailed = false;
   private mark: RowMark | undefined;
   private hasMarked = false;
+  private readonly warned = new Set<keyof typeof HELD_UP>();
 
   constructor(retention: Retention, parts: PrunerParts) {
     this.retention = retention;
@@ -103,14 +109,12 @@ export class Pruner {
     this.mark = undefined;
     // Also the rows that were found in the table: nobody has counted them if the answer to their commit was lost.
     this.untilCount -= settled;
-    let earliestMs = NEVER;
-    for (const [i, row] of keepRows + keepMs > 0 ? rows.entries() : []) {
-      const timeMs = row === null ? NEVER : timeMsOf(row);
-      if (keepRows > 0 && i < settled) this.recent.add(timeMs);
-      if (this.hasMarked && timeMs >= DATED_MS) earliestMs = Math.min(earliestMs, timeMs);
-    }
-    if (limit !== null && earliestMs < limit.earliestMs) this.limit = { ...limit, earliestMs };
-    return { mark, earliestMs };
+    if (keepRows + keepMs === 0) return { mark };
+    const timesMs = rows.map((row) => (row === null ? Number.POSITIVE_INFINITY : timeMsOf(row)));
+    if (keepRows > 0) this.recent.add(timesMs.slice(0, settled));
+    const written = this.hasMarked ? spansOf(timesMs.filter((ms) => ms >= DATED_MS)) : [];
+    if (limit !== null) this.limit = { ...limit, written: merged([...limit.written, ...written]) };
+    return { mark, written };
   }
 
   writeHasFailed(): void {
@@ -134,15 +138,13 @@ export class Pruner {
   async forecast(binder: RowBinder, { limit, filled }: TrimOrder): Promise<PruningForecast> {
     const { database } = this.parts;
     const { keepRows, keepMs } = this.retention;
-    const countOf = async (plan: readonly Deletion[]): Promise<number> => {
-      let sum = 0;
-      for (const { where } of plan) sum += await database.count(where);
-      return sum;
-    };
     const table = await prunedTable(database, binder, filled);
-    const byCount = keepRows > 0 ? await planByCount(table, keepRows, NEVER) : [];
+    const byCount = keepRows > 0 ? await planByCount(table, keepRows) : [];
     const byAge = limit && (await planByAge(table, { ...limit, mark: limit.mark ?? (await markOf(table)) }, keepMs));
-    const doomed = Math.max(await countOf(byCount), await countOf(byAge ?? []));
+    const doomed = Math.max(
+      await this.countOf(byCount, []),
+      await this.countOf(byAge?.deletions ?? [], limit?.written ?? []),
+    );
     return { doomed, rows: doomed && (await database.count([])) };
   }
 
@@ -168,32 +170,44 @@ export class Pruner {
   }
 
   private async *passOver(binder: RowBinder, byCount: boolean): PruningPass {
-    const { database } = this.parts;
-    const table = await prunedTable(database, binder, this.filled);
-    const isByTime = table.serial === null || table.serial.mayLag === true;
-    const sparedMs = (): number =>
-      byCount ? this.recent.earliestMs : Math.min(this.limit?.cutoffMs ?? NEVER, this.limit?.earliestMs ?? NEVER);
-    const plannedMs = sparedMs();
-    const plan = byCount
-      ? await planByCount(table, this.retention.keepRows, plannedMs)
-      : await this.byAge(table, isByTime);
-    for (const deletion of plan)
-      for await (const _ of deleteInSteps(database, deletion)) {
-        yield;
-        if (!isByTime || sparedMs() >= plannedMs) continue;
-        // A row with an earlier time has come between two steps, so the plan is made again.
-        if (byCount) this.untilCount = 0;
-        else this.isAgeDue = true;
-        return;
-      }
+    const table = await prunedTable(this.parts.database, binder, this.filled);
+    yield* byCount ? this.byCount(table) : this.byAge(table);
   }
 
-  private async byAge(table: PrunedTable, isByTime: boolean): Promise<Deletion[]> {
+  private async *byCount(table: PrunedTable): PruningPass {
+    const { database } = table;
+    const { keepRows } = this.retention;
+    for (const deletion of await planByCount(table, keepRows)) {
+      yield* deleteInSteps(database, deletion, () => this.recent.spans);
+      if (deletion.isByTime !== true) continue;
+      // Up to keep_rows of the rows below the boundary may really be new.
+      const surplus = await database.valueAt(deletion.order, deletion.where, 2 * keepRows);
+      if (surplus !== null) this.warnHeld('stuck', table);
+    }
+  }
+
+  private async *byAge(table: PrunedTable): PruningPass {
     const { limit } = this;
-    const { keepMs } = this.retention;
-    if (limit === null) return [];
+    if (limit === null) return;
+    const written = (): readonly TimeSpan[] => (this.limit ?? limit).written;
     this.mark = await markOf(table);
-    if (isByTime && limit.earliestMs < limit.cutoffMs - keepMs) this.parts.warn(HELD_UP);
-    return planByAge(table, limit, keepMs);
+    const { deletions, held = [], why } = await planByAge(table, limit, this.retention.keepMs);
+    for (const deletion of deletions) yield* deleteInSteps(table.database, deletion, written);
+    if (limit.isStuck && deletions.some(({ isByTime }) => isByTime)) this.warnHeld('stuck', table);
+    if (why === undefined || this.warned.has(why)) return;
+    if ((await this.countOf(held, written())) > 0) this.warnHeld(why, table);
+  }
+
+  private async countOf(plan: readonly Deletion[], spared: readonly TimeSpan[]): Promise<number> {
+    let sum = 0;
+    for (const deletion of plan) sum += await this.parts.database.count(sparing(deletion, spared));
+    return sum;
+  }
+
+  private warnHeld(why: keyof typeof HELD_UP, { serial }: PrunedTable): void {
+    const remedy =
+      serial === null ? 'correct the times, or give the table a serial column that counts up by itself' : serial.grant;
+    this.warned.add(why);
+    this.parts.warn(why === 'renumbered' || remedy === undefined ? HELD_UP[why] : `${HELD_UP[why]}; ${remedy}`);
   }
 }

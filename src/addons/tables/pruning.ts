@@ -7,6 +7,7 @@ import { type AgeLimit, DATED_MS, type RowMark } from './ageing.ts';
 import type { RowBinder } from './binder.ts';
 import type { BoundValue, DatabaseColumn, RowCondition, TableDatabase } from './database.ts';
 import { fitted } from './fit.ts';
+import type { TimeSpan } from './spans.ts';
 
 /** Yields after each step. */
 export type PruningPass = AsyncGenerator<void, void>;
@@ -16,8 +17,17 @@ export interface Deletion {
   /** The steps follow this column, which no row of them lacks. */
   readonly order: DatabaseColumn;
   readonly where: readonly RowCondition[];
+  /** Only their times tell these rows from new ones, so the times that were written lately are spared. */
+  readonly isByTime?: boolean;
   /** Whether `where` still means what it did. */
   readonly holds?: () => Promise<boolean>;
+}
+
+export interface AgePlan {
+  readonly deletions: readonly Deletion[];
+  /** Rows that seem old, but have to stay, and the reason. */
+  readonly held?: readonly Deletion[];
+  readonly why?: 'undated' | 'renumbered';
 }
 
 export interface PrunedTable {
@@ -31,6 +41,9 @@ export interface PrunedTable {
 const STEP_ROWS = 2000;
 /** The year 2100. A larger number counts milliseconds. */
 const LATEST_SECONDS = Date.UTC(2100, 0, 1) / 1000;
+const DAY_MS = 24 * 3_600_000;
+/** The times that every database can compare. */
+const [FIRST_MS, LAST_MS] = [Date.parse('0001-01-01T00:00:00Z'), Date.parse('9999-12-31T23:59:59Z')];
 const NUMERIC: readonly DatabaseColumn['kind'][] = ['integer', 'float', 'decimal'];
 const TIMED: readonly DatabaseColumn['kind'][] = ['time', 'date', 'any', ...NUMERIC];
 
@@ -49,11 +62,8 @@ export async function prunedTable(
   };
 }
 
-/**
- * All but the last `keepRows` rows.
- * @param earliestMs the earliest time among the last rows that were written; Infinity if it is unknown
- */
-export async function planByCount(table: PrunedTable, keepRows: number, earliestMs: number): Promise<Deletion[]> {
+/** All but the last `keepRows` rows. */
+export async function planByCount(table: PrunedTable, keepRows: number): Promise<Deletion[]> {
   const { database, serial, binder } = table;
   const { time } = binder;
   // A serial is better than the time, since the clock of a box can jump.
@@ -67,36 +77,59 @@ export async function planByCount(table: PrunedTable, keepRows: number, earliest
     if (newest === null || boundary === null) return [];
     where.push([column, column === order ? '<' : '<=', boundary]);
   }
-  if (order === time && Number.isFinite(earliestMs)) where.push([time, '<', timeValue(earliestMs, time)]);
   // VACUUM and TRUNCATE number the rows again, which voids the boundary.
   const holds = async (): Promise<boolean> => (await database.valueAt(order, [[order, '>=', newest]], 0)) !== null;
-  return [{ order, where, holds }];
+  return [{ order, where, holds, isByTime: order === time }];
 }
 
 /** The rows that are older than `keepMs`. */
-export async function planByAge(table: PrunedTable, limit: AgeLimit, keepMs: number): Promise<Deletion[]> {
+export async function planByAge(table: PrunedTable, limit: AgeLimit, keepMs: number): Promise<AgePlan> {
   const { database, binder, serial } = table;
   const { time, jobId } = binder;
   if (time === null || !TIMED.includes(time.kind)) throw new Error('keep needs a column time of times or numbers');
   // One box with a wrong clock must not empty a table that many share.
   const cutoffMs = Math.floor(Math.min(limit.cutoffMs, ((await database.nowMs?.()) ?? Infinity) - keepMs));
-  const before = (endMs: number, ...more: RowCondition[]): Deletion[] =>
-    rangesBefore(endMs, time).map((range) => ({ order: time, where: [...range, ...more] }));
+  const old = (...more: RowCondition[]): Deletion[] =>
+    rangesBefore(cutoffMs, time).map((range) => ({ order: time, where: [...range, ...more] }));
   // Another program has written these, and has said how old they are.
-  const foreign = jobId === null ? [] : before(cutoffMs, [jobId, 'IS NULL']);
+  const foreign = jobId === null ? [] : old([jobId, 'IS NULL']);
   const own: RowCondition[] = jobId === null ? [] : [[jobId, 'IS NOT NULL']];
-  if (serial === null) return [...foreign, ...before(Math.min(cutoffMs, limit.earliestMs), ...own)];
+  const byTime = (...more: RowCondition[]): Deletion[] =>
+    old(...more, ...own).map((one) => ({ ...one, isByTime: true }));
+  const undated = limit.isMarkOld ? undatedRanges(time) : [];
+  const unsure = undated.map((where) => ({ order: time, where }));
+  if (serial === null) return { deletions: [...foreign, ...byTime()], held: unsure, why: 'undated' };
   const { mark } = limit;
-  if (mark === null || mark.serial === null || !(await stillMarks(mark, table, serial))) return foreign;
+  if (mark === null) return { deletions: foreign };
+  if (mark.serial === null || !(await stillMarks(mark, table, serial))) {
+    // The table may have been restored, or its last rows deleted. In a file, the new rows are ours, and we know their
+    // times. On a server, they may be those of another gateway.
+    if (database.nowMs === undefined) return { deletions: [...foreign, ...byTime()] };
+    return { deletions: foreign, held: byTime(), why: 'renumbered' };
+  }
   const marked: RowCondition = [serial, '<=', boundOf(mark.serial)];
   // A sequence that lags gives new rows numbers below the mark.
-  if (serial.mayLag === true) return [...foreign, ...before(Math.min(cutoffMs, limit.earliestMs), marked, ...own)];
-  const undated = limit.isMarkOld ? undatedRanges(time) : [];
-  return [
-    ...undated.map((range) => ({ order: serial, where: [...range, marked] })),
-    ...foreign,
-    ...before(cutoffMs, marked, ...own),
-  ];
+  if (serial.mayLag === true) return { deletions: [...foreign, ...byTime(marked)], held: unsure, why: 'undated' };
+  const aged = undated.map((range) => ({ order: serial, where: [...range, marked] }));
+  return { deletions: [...aged, ...foreign, ...old(marked, ...own)] };
+}
+
+/** The rows of a deletion, without those that may have been written lately. */
+export function sparing({ order: time, where, isByTime }: Deletion, spans: readonly TimeSpan[]): RowCondition[] {
+  if (isByTime !== true || spans.length === 0) return [...where];
+  // Any other column holds times as they were sent, in no order that we know.
+  if (time.kind === 'any' || !TIMED.includes(time.kind)) return [...where, [time, '<', timeValue(spans[0][0], time)]];
+  // A date is the day in the sender's zone, and other columns may round a time up.
+  const [earlyMs, lateMs] = time.kind === 'date' ? [DAY_MS, DAY_MS] : [0, (time.scale ?? 3) < 3 ? 1000 : 1];
+  const bound = (ms: number): BoundValue => timeValue(Math.min(LAST_MS, Math.max(FIRST_MS, ms)), time);
+  const outside = spans.flatMap(([firstMs, lastMs]): RowCondition[] => {
+    const inSeconds: RowCondition = [time, 'NOT BETWEEN', Math.floor(firstMs / 1000), Math.ceil(lastMs / 1000)];
+    return [
+      [time, 'NOT BETWEEN', bound(firstMs - earlyMs), bound(lastMs + lateMs)],
+      ...(maySeconds(time) ? [inSeconds] : []),
+    ];
+  });
+  return [...where, ...outside];
 }
 
 /** Marks the last row of the table. */
@@ -107,8 +140,15 @@ export async function markOf(table: PrunedTable): Promise<RowMark> {
   return { serial: String(last), row: await identityAt(table, serial, last) };
 }
 
-export async function* deleteInSteps(database: TableDatabase, { order, where, holds }: Deletion): PruningPass {
+/** @param spans are asked for at each step, since rows come between the steps */
+export async function* deleteInSteps(
+  database: TableDatabase,
+  deletion: Deletion,
+  spans: () => readonly TimeSpan[],
+): PruningPass {
+  const { order, holds } = deletion;
   for (let previous: BoundValue = null; (await holds?.()) !== false; ) {
+    const where = sparing(deletion, spans());
     const last = await database.valueAt(order, where, STEP_ROWS - 1);
     if (last !== null && last === previous) throw new Error('the rows stay although they are deleted');
     await database.delete(last === null ? where : [...where, [order, '<=', last]]);

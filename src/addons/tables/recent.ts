@@ -1,5 +1,6 @@
-// The earliest time among the last rows that a writer has written. Without a serial, `keep_rows` orders rows by their
+// The times of the last rows that a writer has written. Without a serial, `keep_rows` orders rows by their
 // time, and would otherwise delete the newest ones after a clock has fallen back. Pure.
+import { merged, spansOf, type TimeSpan } from './spans.ts';
 
 /** The rows are counted in this many parts, so up to one part more than was asked for is covered. */
 const PARTS = 100;
@@ -8,7 +9,7 @@ export class RecentTimes {
   private readonly rows: number;
   private readonly partRows: number;
   /** The oldest first. */
-  private readonly parts: { rows: number; earliestMs: number }[] = [];
+  private readonly parts: { rows: number; spans: TimeSpan[] }[] = [];
   private covered = 0;
 
   constructor(rows: number) {
@@ -16,17 +17,22 @@ export class RecentTimes {
     this.partRows = Math.ceil(rows / PARTS);
   }
 
-  /** Infinity if none of them has a time. */
-  get earliestMs(): number {
-    return Math.min(...this.parts.map(({ earliestMs }) => earliestMs));
+  get spans(): TimeSpan[] {
+    return merged(this.parts.flatMap(({ spans }) => spans));
   }
 
-  /** @param timeMs Infinity for a row without a time */
-  add(timeMs: number): void {
-    const { parts } = this;
-    const last = parts.at(-1);
-    if (last === undefined || last.rows === this.partRows) parts.push({ rows: 1, earliestMs: timeMs });
-    else [last.rows, last.earliestMs] = [last.rows + 1, Math.min(last.earliestMs, timeMs)];
-    if (++this.covered - parts[0].rows >= this.rows) this.covered -= parts.shift()?.rows ?? 0;
+  /** @param timesMs as for spansOf() */
+  add(timesMs: readonly number[]): void {
+    const { parts, partRows } = this;
+    for (let at = 0; at < timesMs.length; ) {
+      if ((parts.at(-1)?.rows ?? partRows) === partRows) parts.push({ rows: 0, spans: [] });
+      const last = parts[parts.length - 1];
+      const taken = timesMs.slice(at, at + partRows - last.rows);
+      last.spans = merged([...last.spans, ...spansOf(taken)]);
+      last.rows += taken.length;
+      at += taken.length;
+      this.covered += taken.length;
+      while (this.covered - parts[0].rows >= this.rows) this.covered -= parts.shift()?.rows ?? 0;
+    }
   }
 }

@@ -207,9 +207,9 @@ export class TableSender extends SinkSender {
     });
   }
 
-  private noteAges({ mark, earliestMs = Number.POSITIVE_INFINITY }: WriteOutcome): void {
+  private noteAges({ mark, written = [] }: WriteOutcome): void {
     if (mark !== undefined) this.parts.ageing.mark(mark);
-    this.parts.ageing.wrote(earliestMs);
+    this.parts.ageing.wrote(written);
   }
 
   private ended({ needsTrim }: WriteOutcome): void {

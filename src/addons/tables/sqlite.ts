@@ -279,9 +279,13 @@ function columnOf(name: string, type: string, isGenerated: boolean): DatabaseCol
 function conditionOf(where: readonly RowCondition[]): { readonly sql: string; readonly values: BoundValue[] } {
   const values: BoundValue[] = [];
   let sql = whereOf(where, quoted, (value) => `?${values.push(value)}`);
-  for (const [{ name }, test, value] of where)
-    if (test === 'before' && typeof value === 'string')
-      sql += ` AND julianday(${quoted(name)}) < julianday(?${values.push(value)})`;
+  const day = (value: BoundValue): string => `julianday(?${values.push(value)})`;
+  for (const [{ name }, test, value, last = null] of where) {
+    if (typeof value !== 'string') continue;
+    const stored = `julianday(${quoted(name)})`;
+    if (test === 'before') sql += ` AND ${stored} < ${day(value)}`;
+    if (test === 'NOT BETWEEN') sql += ` AND (${stored} BETWEEN ${day(value)} AND ${day(last)}) IS NOT 1`;
+  }
   return { sql, values };
 }
 

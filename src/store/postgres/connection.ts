@@ -112,9 +112,9 @@ export class PostgresConnection {
    * As query(), but with a COMMIT of its own: a statement that is given up is then rolled back, even if it ends.
    * @param idleSeconds the server ends the transaction if we are silent for this long
    */
-  async transact(text: string, values: readonly unknown[], limitMs: number, idleSeconds: number): Promise<void> {
+  async transact<R>(text: string, values: readonly unknown[], limitMs: number, idleSeconds: number): Promise<R[]> {
     const begin = `BEGIN; SET LOCAL idle_in_transaction_session_timeout = '${idleSeconds}s'`;
-    await this.statements.run(() => this.run({ text, values: [...values] }, limitMs, begin));
+    return (await this.statements.run(() => this.run({ text, values: [...values] }, limitMs, begin))) as R[];
   }
 
   /** From here on all statements read one snapshot. That cannot outlive its connection, so none is made again. */

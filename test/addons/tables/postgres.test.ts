@@ -88,6 +88,30 @@ describe.skipIf(noPostgres() !== null)('a table (needs postgresql)', () => {
     expect(await rig.written(table, 'n')).toEqual(numbers(user === 'owner' ? 15 : 10, 25));
   });
 
+  it.each([
+    ['deletes', ''],
+    ['names the grant', 'ALTER TABLE X ENABLE ROW LEVEL SECURITY; CREATE POLICY open ON X USING (true)'],
+  ])('%s if a clock stands still, and the user may not read the sequence', async (_, policy) => {
+    const { bench, db } = rig;
+    const table = policy === '' ? 'granted' : 'granted_policed';
+    const url = await db.server?.addUser(table, 'pw');
+    await db.sql(`CREATE TABLE ${table} (id bigint GENERATED ALWAYS AS IDENTITY, time timestamptz, n int);
+      GRANT SELECT, INSERT, DELETE ON ${table} TO ${table}; ${policy.replaceAll('X', table)}`);
+    await bench.use(
+      tableConf(table, `url = "${url}", password = pw, keep = 3s`, 'n = "payload.n", time = "1620000000"'),
+    );
+    const warning = () => bench.logged('TAB-KEEP', table)[0]?.fields?.error;
+    let sent = 0;
+    await until(async () => {
+      await bench.send(table, readings(sent, ++sent));
+      await bench.drained(table);
+      return warning() !== undefined || !(await rig.written(table, 'n')).includes(0);
+    });
+    expect(warning()).toEqual(
+      policy === '' ? undefined : expect.stringContaining(`GRANT USAGE ON SEQUENCE ${table}_id_seq`),
+    );
+  });
+
   it('makes a dead letter of a row that a policy rejects', async () => {
     const { bench, db } = rig;
     const url = await db.server?.addUser('policed', 'pw');

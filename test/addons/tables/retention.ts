@@ -167,6 +167,72 @@ export function retentionContract(rig: TableRig, isServer = true): void {
     expect((await left('fallen')).slice(-3)).toEqual([3, 4, 5]);
   });
 
+  /** A table without a serial, in which every fourth of these rows has the time that `wrong` gives. */
+  async function feed(
+    table: string,
+    keys: string,
+    rows: readonly number[],
+    wrong: (n: number) => number,
+  ): Promise<void> {
+    const { bench, db } = rig;
+    const columns = `n INTEGER PRIMARY KEY, "time" ${table.endsWith('bigint') ? 'BIGINT' : `${db.dialect.time} NULL`}`;
+    await db.sql(`CREATE TABLE IF NOT EXISTS ${table} (${columns})${db.server ? '' : ' WITHOUT ROWID'}`);
+    await rig.use(table, 'n = "int(payload.n)", time = "payload.t"', keys);
+    for (const n of rows) {
+      await bench.send(table, [JSON.stringify({ n, t: n % 4 === 0 ? wrong(n) : Date.now() - (100 - n) * 10_000 })]);
+      await bench.drained(table);
+    }
+  }
+
+  it.each([
+    ['1970', 100],
+    ['2021', 1_620_000_000],
+    ['bigint', 1_620_000_000],
+  ])('obeys keep_rows without a serial, although one device counts wrongly: %s', async (name, from) => {
+    await feed(`behind_${name}`, 'keep_rows = 5', numbers(0, 24), (n) => from + 10 * n);
+    await until(async () => (await left(`behind_${name}`)).length <= 6);
+    expect((await left(`behind_${name}`)).slice(-5)).toEqual(numbers(19, 24));
+  });
+
+  it('says so if a clock that stands still holds up keep_rows', async () => {
+    await feed('still', 'keep_rows = 2', [1, 2, ...numbers(1, 8).map((n) => 4 * n)], () => 1_620_000_000);
+    expect(await until(() => rig.bench.logged('TAB-KEEP', 'still')[0]?.fields?.error)).toMatch(/serial column/);
+  });
+
+  it('obeys keep without a serial, and spares the new rows of a device that is years behind', async () => {
+    await feed('lagging', '', [1], () => 0);
+    await rig.db.sql(`UPDATE lagging SET "time" = '2024-01-01 00:00:00'`);
+    await feed('lagging', 'keep = 91d', [4, 5], () => 1_620_000_000);
+    await rig.db.sql(`INSERT INTO lagging VALUES (2, '2024-01-01 00:00:00')`);
+    await feed('lagging', 'keep = 90d', [], () => 0);
+    await until(async () => (await left('lagging')).length <= 2);
+    expect(await left('lagging')).toEqual([4, 5]);
+  });
+
+  it.each([
+    ['shortened', 4],
+    ['restored', 0],
+  ])('deletes old rows, or says why not, if the table is %s after keep has begun', async (table, before) => {
+    const { bench, db } = rig;
+    const set = 'n = "payload.n", time = "payload.?t.orValue(now)"';
+    await rig.use(table, set);
+    await bench.send(table, readings(0, before));
+    await bench.drained(table);
+    await rig.use(table, set, 'keep = 91d');
+    await bench.send(table, readings(4, 5));
+    await bench.drained(table);
+    await db.sql(`DELETE FROM ${table} WHERE n > 1`);
+    await db.sql(`INSERT INTO ${table} (n, job_id) VALUES (2, 'earlier')`);
+    if (db.server && before > 0) await db.sql(`UPDATE ${table} SET rowid = 4 WHERE n = 2`);
+    await db.sql(`UPDATE ${table} SET "time" = '2024-01-01 00:00:00'`);
+    await bench.send(table, ['{"n":9,"t":"2021-03-04T05:06:07Z"}']);
+    await bench.drained(table);
+    await rig.use(table, set, 'keep = 90d');
+    if (db.server) expect(await until(() => bench.logged('TAB-KEEP', table)[0]?.fields?.error)).toMatch(/with SQL/);
+    else await until(async () => (await left(table)).length <= 1);
+    expect(await left(table)).toContain(9);
+  });
+
   it('says in a dry run how many rows would go, and deletes none', async () => {
     const { bench, db } = rig;
     await fill('warned', numbers(0, 151), '');

@@ -87,7 +87,7 @@ it('deletes as soon as a full disk has room again', async () => {
   file.use((open) => open.exec('PRAGMA query_only = 1'));
   const trim = (limit: AgeLimit | null) => writer.trim({ limit, filled: [] });
   const mark = { serial: '1', row: '2024-01-01T00:00:00.000Z' };
-  let limit: AgeLimit | null = { cutoffMs: Date.UTC(2025, 0, 1), mark, isMarkOld: false, earliestMs: Infinity };
+  let limit: AgeLimit | null = { cutoffMs: Date.UTC(2025, 0, 1), mark, isMarkOld: false, written: [], isStuck: false };
   while ((await trim(limit)).needsTrim) limit = null;
   expect((await write()).problem).toMatch(/readonly/);
   file.use((open) => open.exec('PRAGMA query_only = 0'));
