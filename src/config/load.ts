@@ -106,6 +106,11 @@ export function loadWithSource(options: LoadOptions): { loaded: Loaded; source: 
   return { loaded, source: tree };
 }
 
+/** What the files, the environment and `--set` say, whether or not it is valid. Throws if they cannot be parsed. */
+export function uncheckedTree(options: LoadOptions): BlockNode {
+  return assemble(options, options.snapshot ?? new DiskSnapshot(), new Assembly()).tree;
+}
+
 /** The main file as it is named or found; null if there is none. Throws CFG-READ if one cannot be read. */
 export function mainFileOf(options: LoadOptions, snapshot = new DiskSnapshot()): string | null {
   const { file, env = {}, cwd = process.cwd(), nanomqDefaults } = options;

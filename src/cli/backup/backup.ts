@@ -27,6 +27,9 @@ import { replaceFileSync, syncFile, syncFolder } from '../../base/system/replace
 import { spawnThread } from '../../base/system/thread.ts';
 import { withNoun } from '../../base/text/plural.ts';
 import { version } from '../../base/version.ts';
+import { dropInNames, FOLDER } from '../../config/drop-ins.ts';
+import { DiskSnapshot } from '../../config/snapshot.ts';
+import { realOf } from '../../gateway/features/changes/file-access.ts';
 import { importsOf } from '../../gateway/features/plugins/trust.ts';
 import { SQLITE_CORRUPT, SQLITE_NOTADB } from '../../store/sqlite/driver.ts';
 import { isInUse } from '../../store/sqlite/open.ts';
@@ -53,7 +56,7 @@ async function backup(folder: string, options: StartOptions, io: Io): Promise<vo
   if (lstatSync(target, { throwIfNoEntry: false })) throw failed(`${folder} exists; give each backup a new name`);
   const origin = await originOf(options);
   const { sources, absent } = sourcesOf(origin);
-  const omitted = [...absent, ...origin.omitted, ...importsIn(sources), ...unfinishedEdits(origin)];
+  const omitted = [...absent, ...origin.omitted, ...importsIn(sources), ...unfinishedEdits(origin, sources)];
   const neededBytes = sources.reduce((sum, { stats }) => sum + stats.size, 0);
   const { freeBytes } = roomIn(dirname(target));
   // The disk may be the gateway's own.
@@ -79,7 +82,9 @@ async function backup(folder: string, options: StartOptions, io: Io): Promise<vo
       }
       const { workdir, places, tables } = origin;
       const folders = await foldersOf(files, origin, owners);
-      const listed = await withAccessLists([...new Set([...files, ...Object.values(folders)].map(({ real }) => real))]);
+      const listed = await withAccessLists(
+        [...new Set([...files, ...Object.values(folders)].map(({ real }) => real))].filter(existsSync),
+      );
       omitted.push(...listed.map((path) => `the access control list of ${path}; save it with getfacl`));
       const about = { time, version, workdir, nanomq_defaults: options.nanomqDefaults === true };
       const contents = { ...about, files, folders, layout: { places, tables }, omitted };
@@ -105,7 +110,7 @@ function inFolder<T>(folder: string, write: () => T): T {
 }
 
 /** The files that exist, and a line for each that should. Throws if one cannot be read. */
-function sourcesOf({ main, places, workdir, isWorkdirKnown }: BackupOrigin): {
+function sourcesOf({ main, places, workdir, isWorkdirKnown, texts }: BackupOrigin): {
   sources: SourceFile[];
   absent: string[];
 } {
@@ -113,8 +118,12 @@ function sourcesOf({ main, places, workdir, isWorkdirKnown }: BackupOrigin): {
   const lacking = new Set<GatewayFile['kind']>();
   const look = (file: GatewayFile, mayBeFolder: boolean): void => {
     const { key, path, kind, expected } = file;
+    const named = resolve(workdir, path);
     try {
-      const real = realpathSync(resolve(workdir, path));
+      // The gateway still runs a file that has been renamed or deleted. It gets the rights of the main file.
+      if (named in texts && !existsSync(named) && sources.length > 0)
+        return void sources.push({ ...file, real: realOf(named), stats: sources[0].stats });
+      const real = realpathSync(named);
       const stats = statSync(real);
       accessSync(real, constants.R_OK);
       if (stats.isFile()) sources.push({ ...file, real, stats });
@@ -144,12 +153,21 @@ function importsIn(sources: readonly SourceFile[]): string[] {
   );
 }
 
-function unfinishedEdits({ texts }: BackupOrigin): string[] {
-  return Object.entries(texts).flatMap(([file, text]) =>
-    textOrEmpty(file) === Buffer.from(text, 'base64').toString()
-      ? []
-      : `the edit of ${file}, with which the gateway would not start; the backup has the text that it runs`,
+function unfinishedEdits({ texts, main }: BackupOrigin, sources: readonly SourceFile[]): string[] {
+  if (Object.keys(texts).length === 0) return [];
+  const folder = join(dirname(main), FOLDER);
+  const added = dropInNames(folder, undefined, new DiskSnapshot())
+    .map((name) => join(folder, name))
+    .filter((file) => !sources.some(({ real }) => real === realOf(file)));
+  const edited = Object.keys(texts).filter(
+    (file) => textOrEmpty(file) !== Buffer.from(texts[file], 'base64').toString(),
   );
+  return [
+    ...edited.map(
+      (file) => `the edit of ${file}, with which the gateway would not start; the backup has the text that it runs`,
+    ),
+    ...added.map((file) => `${file}, which the gateway has not loaded; it would not start with its files as they are`),
+  ];
 }
 
 /** Returns the checksum of the copy, which is then on the disk. */
@@ -237,7 +255,7 @@ async function foldersOf(
   const filled = files.flatMap(({ path, real }) => [resolve(workdir, path), real].map(dirname));
   for (const folder of [...filled, ...bare])
     for (let at = folder; !(at in folders); at = dirname(at))
-      folders[at] = { real: realpathSync(at), ...(await owners.rightsOf(statSync(at))) };
+      if (existsSync(at)) folders[at] = { real: realpathSync(at), ...(await owners.rightsOf(statSync(at))) };
   return folders;
 }
 

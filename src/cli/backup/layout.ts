@@ -4,8 +4,10 @@ import { accessSync, closeSync, constants, existsSync, lstatSync, readSync, stat
 import { basename, dirname, join, resolve } from 'node:path';
 import type { GatewayFile, GatewayInventory } from '../../admin/admin.ts';
 import { textOrEmpty } from '../../base/system/optional-files.ts';
-import { loadConfig } from '../../config/load.ts';
+import type { LoadOptions } from '../../config/config.ts';
+import { loadConfig, uncheckedTree } from '../../config/load.ts';
 import { GivenFiles } from '../../config/snapshot.ts';
+import { blockAt, MAX_FILE_BYTES, textAt } from '../../config/text/node.ts';
 import { realOf } from '../../gateway/features/changes/file-access.ts';
 import { inventoryOf } from '../../gateway/manage/inventory.ts';
 import { liesIn } from '../service.ts';
@@ -27,11 +29,13 @@ export function layoutOf(manifest: Manifest, folder: string, workdir: string, se
   if (layout !== undefined) return layout;
   const copies = files.map(({ path, name }) => [resolve(workdir, path), () => readPlain(join(folder, name))] as const);
   const snapshot = new GivenFiles(new Map(copies));
-  let known: Layout = { places: [], tables: {} };
+  const options = { file: copies[0][0], set, nanomqDefaults, env: process.env, snapshot };
+  let known: Layout;
   try {
-    known = inventoryOf([loadConfig({ file: copies[0][0], set, nanomqDefaults, env: process.env, snapshot })], workdir);
+    known = inventoryOf([loadConfig(options)], workdir);
   } catch {
-    // The copies themselves say enough.
+    const texts = files.filter(({ bytes }) => bytes <= MAX_FILE_BYTES).map(({ name }) => join(folder, name));
+    known = writtenLayout(options, texts);
   }
   const isKnown = (path: string): boolean =>
     known.places.some((place) => resolve(workdir, place.path) === resolve(workdir, path));
@@ -40,6 +44,30 @@ export function layoutOf(manifest: Manifest, folder: string, workdir: string, se
     .map((one) => guessedPlace(one, join(folder, one.name)));
   const tables = others.flatMap(({ kind, path }) => (kind === 'database' ? [[basename(path), path]] : []));
   return { places: [...known.places, ...others], tables: { ...Object.fromEntries(tables), ...known.tables } };
+}
+
+/**
+ * The tables that a refused configuration names. A variable that it requires gets any value.
+ * @param copies the files in which to look for those variables
+ */
+function writtenLayout(options: LoadOptions, copies: readonly string[]): Layout {
+  try {
+    const texts = copies.filter((copy) => !isDatabase(copy)).map((copy) => readPlain(copy).toString());
+    const required = texts.flatMap((text) =>
+      [...text.matchAll(/\$\{\s*(\w+)\s*\}/g)].map(([, name]) => [name, 'unset']),
+    );
+    const tree = uncheckedTree({ ...options, env: { ...Object.fromEntries(required), ...options.env } });
+    const tables = [...(blockAt(tree, 'tables')?.fields ?? [])]
+      .map(([name, { value }]) => [name, textAt(value, 'path') ?? ''])
+      .filter(([, path]) => path !== '');
+    const places = tables.map(
+      ([name, path]): GatewayFile => ({ key: `tables.${name}.path`, path, kind: 'database', expected: true }),
+    );
+    return { places, tables: Object.fromEntries(tables) };
+  } catch {
+    // The copies themselves say enough.
+    return { places: [], tables: {} };
+  }
 }
 
 function guessedPlace({ path }: SavedFile, copy: string): GatewayFile {

@@ -5,6 +5,7 @@ import {
   mkdirSync,
   readdirSync,
   readFileSync,
+  renameSync,
   rmSync,
   statSync,
   symlinkSync,
@@ -176,6 +177,25 @@ test.each([
   await client.subscribe('sensor/#');
   await expect.poll(() => client.messages).toHaveLength(1);
 });
+
+test.each(['tidegate.d/10.conf', 'tidegate.d'])(
+  'a drop-in that runs is saved, although %s has been moved',
+  async (moved) => {
+    const plant = await Plant.create();
+    const text = 'tables.two.path = two.db\n';
+    plant.write('tidegate.d/10.conf', text);
+    await plant.gateway.start();
+    renameSync(plant.at(moved), plant.at('moved'));
+    if (moved === 'tidegate.d') plant.gateway.conf = `${CONF}mqtt {`;
+    else plant.write('tidegate.d/30.conf', 'mqtt {');
+    const { code, stderr } = await plant.save();
+    expect([code, stderr.includes('30.conf, which')]).toEqual([0, moved !== 'tidegate.d']);
+    await plant.gateway.stop();
+    expect((await plant.restore('--force')).code).toBe(0);
+    expect(readFileSync(plant.at('tidegate.d/10.conf'), 'utf8')).toBe(text);
+    await plant.gateway.start();
+  },
+);
 
 test('the store of a stopped service is found by the variables of its unit', async () => {
   const plant = await Plant.create(`${CONF}auth.password.ann = \${PW}`, {

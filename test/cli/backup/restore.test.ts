@@ -1,5 +1,7 @@
 // `tidegate restore`: what it refuses, what it sets aside, and backups that are damaged or forged.
+
 import { execFileSync } from 'node:child_process';
+import { createHash } from 'node:crypto';
 import {
   appendFileSync,
   chmodSync,
@@ -271,11 +273,23 @@ test.each([
 
     appendFileSync(plant.copyOf('t.db'), '\0');
     plant.write('data/rows.db', 'damaged');
-    const table = /it has .*?(rows[.\w]*)/.exec((await plant.restore('--table', 'other')).stderr)?.[1] ?? '';
-    expect(await plant.restore('--table', table, '--force')).toMatchObject({ code: 0 });
+    expect(await plant.restore('--table', 'rows', '--force')).toMatchObject({ code: 0 });
     expect(readFileSync(plant.at('data/rows.db.old'), 'utf8')).toBe('damaged');
   },
 );
+
+test('a table of a backup of 1.4.0 is found by its name, although its configuration is refused today', async () => {
+  const plant = await Plant.afterCrash();
+  const text = `${readFileSync(plant.copyOf(MAIN_FILE), 'utf8')}\ntables.rows.keep = 30m\n`;
+  writeFileSync(plant.copyOf(MAIN_FILE), text);
+  plant.forge((manifest) => {
+    delete manifest.layout;
+    Object.assign(manifest.files[0], { bytes: text.length, sha256: createHash('sha256').update(text).digest('hex') });
+  });
+  plant.write('data/rows.db', 'damaged');
+  expect(await plant.restore('--table', 'rows', '--force')).toMatchObject({ code: 0 });
+  expect(readFileSync(plant.at('data/rows.db.old'), 'utf8')).toBe('damaged');
+});
 
 test('a file is on the disk before it gets its name', async () => {
   const plant = await Plant.afterCrash();
