@@ -14,6 +14,8 @@ import type { Raw, RawBlock } from './text/raw.ts';
 export const FOLDER = 'tidegate.d';
 /** Written by the gateway for persistent changes; files that sort later override it. */
 export const KEPT_NAME = '50-console.conf';
+/** The gateway's record of changes that are not confirmed. It is hidden, so that it is not read as a drop-in. */
+export const RECORD_NAME = '.previous.json';
 const ORPHANS = {
   removed: 'a null has removed this bridge; its switch is ignored',
   undefined: 'no file defines this bridge; it is ignored',

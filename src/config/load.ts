@@ -23,6 +23,7 @@ import {
 import { checkEffects } from './effects.ts';
 import { refuseForeign } from './foreign.ts';
 import { loginLeftovers } from './kept-logins.ts';
+import { spellOutMinutes } from './kept-minutes.ts';
 import { bypassWarnings, lockOutcome } from './lock-outcome.ts';
 import { type KeptLeaf, type KeptSides, lockPath, meets, rulingsOn } from './locks.ts';
 import { misplacedKeys } from './misplaced.ts';
@@ -366,6 +367,7 @@ function wholeTree(
     const written = name === KEPT_NAME && kept !== undefined ? reader.given(dropIn, kept) : reader.dropIn(dropIn);
     const open = name === KEPT_NAME ? withNameLeftOpen(written) : written;
     const raw = parseHocon(open, dropIn, reader, warnings, undefined, assembly);
+    if (name === KEPT_NAME) spellOutMinutes(raw, dropIn, snapshot, warnings);
     if (name === KEPT_NAME) onKept(raw);
     else for (const warning of lostRules(root, raw, assembly)) warnings.push(warning);
     layOver(root, raw, assembly);

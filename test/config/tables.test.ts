@@ -1,5 +1,5 @@
 // The keys of tables, the rules that write to them, and NanoMQ's blocks for databases.
-import { writeFileSync } from 'node:fs';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { convert } from '../../src/cli/convert.ts';
@@ -7,6 +7,7 @@ import { loadConfig } from '../../src/config/load.ts';
 import { formatProblem } from '../../src/config/problem.ts';
 import { ROOT } from '../../src/config/schema/schema.ts';
 import { withUnits } from '../../src/config/schema/units.ts';
+import { KeptFiles } from '../../src/gateway/features/changes/saved.ts';
 import { sectionsOf } from '../../src/gateway/features/cluster/comparison.ts';
 import { tempFolder } from '../harness/folders.ts';
 import { fakeIo } from '../harness/io.ts';
@@ -157,3 +158,20 @@ it.each(['tables.t { path = t.db, keep = {} }', 'record { topics = ["#"], path =
     expect(() => read(block.replace('{}', '6min'))).not.toThrow();
   },
 );
+
+it('reads a bare m that 1.4.0 has kept as minutes, and still refuses one in a new change', () => {
+  const folder = tempFolder();
+  const [file, keptFile] = [join(folder, 'main.conf'), join(folder, 'tidegate.d/50-console.conf')];
+  const kept = (keep: string): string => `tables {\n  t {\n    keep = "${keep}"\n  }\n}\n`;
+  mkdirSync(join(folder, 'tidegate.d'));
+  writeFileSync(file, 'tables.t.path = t.db');
+  writeFileSync(keptFile, `${kept('30m')}record.keep = 5m`);
+  writeFileSync(join(folder, 'tidegate.d/.previous.json'), JSON.stringify({ unproven: { inForce: kept('45m') } }));
+  const loaded = loadConfig({ file });
+  expect(loaded.warnings.map(formatProblem).join('\n')).toMatch(/50-console.conf:3:.*tables.t.keep.*minutes/);
+  expect([loaded.config.tables[0].keepMs, loaded.config.record.keepMs]).toEqual([1_800_000, 300_000]);
+  expect(loadConfig({ file, kept: kept('45m') }).config.tables[0].keepMs).toBe(2_700_000);
+  expect(() => loadConfig({ file, kept: kept('6m') })).toThrow(/ambiguous/);
+  const standIn = { digest: '', configuration: { tables: { t: { path: 't.db', keep: '90m' } } } };
+  expect(new KeptFiles(keptFile).load(standIn, loaded).config.tables[0].keepMs).toBe(5_400_000);
+});

@@ -8,7 +8,7 @@ import { errorText } from '../../base/errors.ts';
 import { replaceFile } from '../../base/system/replace-file.ts';
 import { decodeText } from '../../base/text/user-text.ts';
 import type { Loaded } from '../../config/config.ts';
-import { FOLDER, KEPT_NAME } from '../../config/drop-ins.ts';
+import { FOLDER, KEPT_NAME, RECORD_NAME } from '../../config/drop-ins.ts';
 import { ConfigError, formatProblem } from '../../config/problem.ts';
 
 /**
@@ -22,9 +22,8 @@ export function keptPath({ file, files }: Pick<Loaded, 'file' | 'files'>): strin
   return file === null || files.length === 0 ? null : path.join(path.dirname(files[0]), FOLDER, KEPT_NAME);
 }
 
-/** It is hidden, so that it is not read as a drop-in. */
 export function savedPath(keptFile: string): string {
-  return path.join(path.dirname(keptFile), '.previous.json');
+  return path.join(path.dirname(keptFile), RECORD_NAME);
 }
 
 /** Why a change was refused: the problems of a configuration one per line, or the text of another error. */

@@ -6,6 +6,7 @@ import { GatewayError } from '../../../base/errors.ts';
 import { version } from '../../../base/version.ts';
 import type { Loaded, Tree } from '../../../config/config.ts';
 import { valueAt, withValue } from '../../../config/keep.ts';
+import { withMinutes } from '../../../config/kept-minutes.ts';
 import { loadConfig } from '../../../config/load.ts';
 import { diffConfig } from '../../../config/reload.ts';
 import { ROOT } from '../../../config/schema/schema.ts';
@@ -103,7 +104,7 @@ export class KeptFiles implements KeptStorage {
   load({ configuration }: StandIn, files: Loaded, without: readonly Path[] = [], set: readonly string[] = []): Loaded {
     const drop = (tree: Tree, path: Path) =>
       valueAt(tree, path) === undefined ? tree : withValue(tree, path, undefined);
-    const text = JSON.stringify(without.reduce(drop, configuration as Tree));
+    const text = JSON.stringify(without.reduce(drop, configuration as Tree), withMinutes);
     // The overrides from the environment are in the saved tree; only templates still look for variables.
     const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(TIDEGATE_|NANOMQ)_/.test(name)));
     const loaded = loadConfig({ text: { text, dialect: 'hocon' }, env, set });
