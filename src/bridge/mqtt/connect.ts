@@ -237,6 +237,8 @@ export function refusedWillAdvice({ will, version }: ConnectPacket, reasonCode: 
 const LIVE_KEYS = [
   ...['source', 'forwards', 'subscription', 'firstMatch', 'dropTopics'],
   ...['maxSendQueueLen', 'queue', 'queueOffline', 'maxMessageRate', 'maxByteRate'],
+  // A document that is read over REST and sent back has `clean_start` written out.
+  'impliedSession',
 ];
 
 /** True if only the rules, the rates or the limits of the queue differ, so no reconnect is needed. */

@@ -1,5 +1,6 @@
 // What the defaults of a bridge, MQTT 5 and a kept session, must not cost: doubled or outdated commands, rate, delay.
 import { expect, onTestFinished, test } from 'vitest';
+import { sameConnection } from '../../../src/bridge/mqtt/connect.ts';
 import type { MqttBridgeOptions } from '../../../src/bridge/mqtt/options.ts';
 import { encodePacket } from '../../../src/mqtt/codec/packet.ts';
 import { encodePublish } from '../../../src/mqtt/codec/publish.ts';
@@ -7,7 +8,14 @@ import { PINGREQ, PINGRESP, PUBACK, PUBLISH } from '../../../src/mqtt/packet-typ
 import { NOT_AUTHORIZED } from '../../../src/mqtt/reason.ts';
 import { config } from '../../harness/config-files.ts';
 import { tempFolder } from '../../harness/folders.ts';
-import { MqttBench, mqttForward, mqttSubscription, type Received, type RemoteCall } from '../../harness/mqtt-remote.ts';
+import {
+  MqttBench,
+  mqttForward,
+  mqttOptions,
+  mqttSubscription,
+  type Received,
+  type RemoteCall,
+} from '../../harness/mqtt-remote.ts';
 import { bridgeConf, clientAt, gatewayOf, LISTENER, UP, untilSubscribed } from '../../harness/uplinks.ts';
 
 function bench(options: Partial<MqttBridgeOptions>): MqttBench {
@@ -46,6 +54,11 @@ test.each([
   expect([...hub.gateway.broker.subscriptions('edge')].map(({ topicFilter }) => topicFilter).toSorted()).toEqual(
     filters,
   );
+});
+
+test('writing out the default of clean_start costs no reconnect', () => {
+  const written = mqttOptions({ cleanStart: false });
+  expect(sameConnection({ ...written, impliedSession: true }, written)).toBe(true);
 });
 
 test('with a store, a command that comes while the gateway is stopped arrives', async () => {

@@ -562,6 +562,8 @@ const downlink: Probe = {
     'bridges.mqtt.*': {
       ...UP,
       username: 'ann',
+      // An implied session begins with a clean start, so the first CONNECT would differ from later ones.
+      clean_start: false,
       transparent: true,
       notifications: { topic: 'own/state' },
       subscription: [{ remote_topic: 'dd/a', local_topic: 'dd/in/{json:n}', qos: 1 }],
