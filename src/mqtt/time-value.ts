@@ -3,6 +3,8 @@ import { LATEST_MS } from './arrival-time.ts';
 
 /** As milliseconds, a smaller time would lie before 1974; as seconds, a larger one after the year 5000. */
 const MAX_SECONDS = LATEST_MS / 1000;
+/** No zone sets its clocks back by more. */
+const MAX_SHIFT_MS = 3 * 3_600_000;
 const ISO_TIME = /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d)(?:(:\d\d)(?:[.,](\d+))?)? ?(Z|UTC|[-+]\d\d(?::?\d\d)?)?)?$/i;
 /** Other counts of digits are more likely a date such as 20270104. */
 const UNIX_TIME = /^\d{10}(?:\d{3}|\.\d+)?$/;
@@ -10,9 +12,10 @@ const UNIX_TIME = /^\d{10}(?:\d{3}|\.\d+)?$/;
 /**
  * The time in ISO 8601 and UTC, with all its decimal places; null if the value is no time. A time without a zone is
  * the machine's local one, and a day alone begins in UTC.
+ * @param nearMs of a local time that occurs twice, the instant nearer to this one is meant
  */
-export function timeInUtc(value: string | number | bigint): string | null {
-  if (typeof value === 'string' && !UNIX_TIME.test(value)) return isoInUtc(value);
+export function timeInUtc(value: string | number | bigint, nearMs: number): string | null {
+  if (typeof value === 'string' && !UNIX_TIME.test(value)) return isoInUtc(value, nearMs);
   const number = Number(value);
   if (!(number >= 0 && number < LATEST_MS)) return null;
   return new Date(Math.round(number < MAX_SECONDS ? number * 1000 : number)).toISOString();
@@ -23,11 +26,21 @@ export function dayIn(text: string): string | null {
   return ISO_TIME.exec(text)?.[1] ?? null;
 }
 
-function isoInUtc(text: string): string | null {
+function isoInUtc(text: string, nearMs: number): string | null {
   const [, day, minute, second = ':00', fraction = '', zone = ''] = ISO_TIME.exec(text) ?? [];
   const offset = minute === undefined ? 'Z' : zone.replace(/^(?:z|utc)$/i, 'Z').replace(/^[-+]\d\d$/, '$&:00');
   const ms = Date.parse(`${day}T${minute ?? '00:00'}${second}${offset}`);
   // Date.parse() takes 30 February for a day in March.
   if (Number.isNaN(ms) || !new Date(`${day}T00:00Z`).toISOString().startsWith(day)) return null;
-  return `${new Date(ms).toISOString().slice(0, -4)}${fraction.padEnd(3, '0')}Z`;
+  const secondMs = offset === '' ? repeatOf(ms) : ms;
+  const meantMs = nearMs > (ms + secondMs) / 2 ? secondMs : ms;
+  return `${new Date(meantMs).toISOString().slice(0, -4)}${fraction.padEnd(3, '0')}Z`;
+}
+
+/** When the local clock shows the same again, as at the end of summer time; `ms` if it never does. */
+function repeatOf(ms: number): number {
+  const offsetMs = (atMs: number): number => new Date(atMs).getTimezoneOffset() * 60_000;
+  const laterOffsetMs = offsetMs(ms + MAX_SHIFT_MS);
+  const shiftMs = laterOffsetMs - offsetMs(ms);
+  return shiftMs > 0 && offsetMs(ms + shiftMs) === laterOffsetMs ? ms + shiftMs : ms;
 }

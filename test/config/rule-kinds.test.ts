@@ -30,6 +30,7 @@ test.each([
   ['window = 1m, where = "mean > 1"', 'set has it in a rule with window'],
   ['window = 1m, value = "payload."', 'rules.r.value: '],
   ['window = 1m, time = item', 'rules.r.time: Unknown variable: item'],
+  ['window = 1m, each = payload', 'rules.r.to: the results of the items could not be told apart'],
   ['each = "payload."', 'rules.r.each: '],
   ['each = payload, to = "b/{item}"', 'rules.r.to: {item} is not a placeholder'],
   ['each = payload, to = "b/{item.name}"', 'rules.r.to: {item.name} is not a placeholder'],
@@ -50,9 +51,34 @@ test.each([
   ['each = "{1: 2}"', []],
   [`each = "payload.split(',')", payload = text`, []],
   ['to = "a/{item}"', []],
+  ['window = 1m, each = payload, set.name = key', []],
+  [`window = 1m, each = payload, where = "key == 'a'"`, []],
   ['value = payload', ['rules.r.value: has no effect without window']],
   ['window = 1d, each = "flatten(payload)", value = item, time = "payload.t", wait = 0, to = "a/{key}"', []],
   ['silent_for = 1m, where = "payload.t > 0", changed = "payload.t", by = 1, retain = true', []],
 ])('%s gives the warnings %j', async (keys, warnings) => {
   expect(await warningsOf(keys)).toEqual(warnings);
+});
+
+const INFLUX = 'url = "http://127.0.0.1:8086/write?db=d"';
+const ITEMS = 'window = 1m, each = payload';
+const TIMED = 'set { topic = topic, time = "payload.t" }';
+
+test.each([
+  [`${INFLUX}, tags = [topic]`, [ITEMS], 'overwrite each other'],
+  [`${INFLUX}, tags = [topic]`, [`${ITEMS}, set { topic = topic, name = key, v = mean }`], 'overwrite each other'],
+  ['path = t.db, key = [topic]', [ITEMS], 'overwrite each other'],
+  [`${INFLUX}, tags = [topic, key]`, [ITEMS], null],
+  [`${INFLUX}, tags = [name]`, [`${ITEMS}, set { name = key, v = mean }`], null],
+  [`${INFLUX}, tags = []`, [`${ITEMS}, set.volt = "key == 'volt' ? dyn(mean) : null"`], null],
+  ['path = t.db', [ITEMS], null],
+  ['path = t.db, key = [topic]', [TIMED, 'set.topic = topic'], 'has no time'],
+  ['path = t.db, key = [topic]', ['window = 1m', 'set.topic = topic'], 'has no time'],
+  ['path = t.db, key = [topic]', [TIMED, 'set { topic = topic, time = now }'], null],
+])('a table with %s and the rules %j has the problem %s', (table, rules, problem) => {
+  const blocks = rules.map((keys, i) => `rules.r${i} { from = "s/+", to_table = t, ${keys} }`);
+  const load = (): unknown =>
+    loadConfig({ text: { text: `tables.t { ${table} }\n${blocks.join('\n')}`, dialect: 'hocon' } });
+  if (problem === null) expect(load).not.toThrow();
+  else expect(load).toThrow(problem);
 });

@@ -76,6 +76,18 @@ describe.each(Object.entries(CHANGES))('through a %s', (name, change) => {
     expect(await results(plant, 2 * MINUTE)).toEqual([]);
   });
 
+  test('a rule that is renamed, or gets spaces in an expression, keeps its window and its counter', async () => {
+    const rule = SUM.replace('set = {', 'value = "double(payload)", set = { up = increase,');
+    const plant = await plantWith(rule);
+    await send(plant, 1);
+    plant.write(rule.replace('rules.sum', 'rules.total').replace('(payload)', '( payload )'));
+    await change(plant);
+    await send(plant, 1, 1, 'in/b');
+    await CHANGES.crash(plant);
+    await send(plant, 3);
+    expect(await results(plant, MINUTE)).toEqual(['out/a {"up":2,"sum":4}', 'out/b {"up":0,"sum":1}']);
+  });
+
   test('a rule that is switched off keeps its window', async () => {
     const plant = await plantWith(SUM);
     await send(plant, 1);
@@ -244,16 +256,49 @@ test.each([
   },
 );
 
-test('while a receiver has no room, readings are refused, and the window of earlier ones is kept', async () => {
+test('while a receiver has no room, an open window takes readings and is kept, and no other opens', async () => {
   const plant = await plantWith(SUM);
   await send(plant, 1);
   plant.disk.fillsDisk = false;
   plant.disk.set('full');
   await plant.run(100);
-  expect(await send(plant, 2)).toBe(QUOTA_EXCEEDED);
+  expect([await send(plant, 2), await send(plant, 4, 1, 'in/b')]).toEqual([0, QUOTA_EXCEEDED]);
   await plant.run(MINUTE);
+  expect(await send(plant, 8)).toBe(QUOTA_EXCEEDED);
   plant.disk.set('ok');
-  expect(await results(plant)).toEqual(['out/a {"sum":1}']);
+  expect(await results(plant)).toEqual(['out/a {"sum":3}']);
+});
+
+test('a full receiver behind a throttle stops nobody else, and gets only the last value', async () => {
+  const plant = await plantWith(SLOW);
+  const live = await plant.join('live');
+  plant.subscribe(live, 'out/#', 1);
+  await send(plant, 0);
+  plant.disk.fillsDisk = false;
+  plant.disk.set('full');
+  for (const value of [1, 2, 3, 4]) {
+    expect(await send(plant, value)).toBe(0);
+    await plant.run(MINUTE);
+  }
+  await plant.run(MINUTE);
+  expect(await send(plant, 5)).toBe(QUOTA_EXCEEDED);
+  expect(live.received.map(({ payload }) => payload)).toEqual(['0', '1', '2', '3', '4']);
+  plant.disk.set('ok');
+  expect(await results(plant)).toEqual(['out/a 0', 'out/a 4']);
+});
+
+test.each([
+  [SUM.replace('rules.sum', 'rules.total'), []],
+  [SUM.replace('1m', '1h'), ['2 open windows']],
+  [SUM.replace('in/+', 'in/a').replace('{1}', 'a'), ['1 open window']],
+  ['', ['2 open windows']],
+])('a dry run of %j warns of %j', async (rules, counts) => {
+  const plant = await plantWith(SUM);
+  for (const topic of ['in/a', 'in/b']) await send(plant, 1, 1, topic);
+  plant.write(rules);
+  const outcome = await plant.gateway.reload({ dryRun: true });
+  expect(String(outcome.ok && outcome.report?.warnings).match(/\d+ open windows?/g) ?? []).toEqual(counts);
+  expect(await results(plant)).toEqual([]);
 });
 
 test('a full queue drops results by its overflow key, and the books add up', async () => {

@@ -107,7 +107,7 @@ export class Plant {
     this.gateway.accept(far, 'tcp');
   }
 
-  private subscribe(device: Device, topicFilter: string, qos: Qos): void {
+  subscribe(device: Device, topicFilter: string, qos: Qos): void {
     const subscription = { topicFilter, qos, noLocal: false, retainAsPublished: false, retainHandling: 2 } as const;
     device.send({ type: SUBSCRIBE, packetId: 60_000, subscriptions: [subscription], properties: null });
   }

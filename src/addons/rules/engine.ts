@@ -106,6 +106,7 @@ export class Rules extends RuleChecker {
     for (const [name, rule] of before) {
       if (JSON.stringify(wanted.get(name)) !== JSON.stringify(rule.options)) this.remove(name);
     }
+    this.windows?.passOn(rules);
     for (const options of rules) if (!this.running.has(options.name)) this.put(options, before.get(options.name));
     this.windows?.keepOnly(rules);
   }
@@ -127,6 +128,11 @@ export class Rules extends RuleChecker {
       rule.start((context) => new Alarms(context, parts, alarmsOf(earlier)?.silences ?? null));
     else rule.start((context) => new RuleForwarder(context, parts));
     return [];
+  }
+
+  /** Warnings of what apply() would do to open windows. */
+  forecast(rules: readonly RuleOptions[]): string[] {
+    return this.windows?.forecast(rules) ?? [];
   }
 
   /** False when there is no such rule. */

@@ -130,7 +130,9 @@ export class Expressions {
     environment.registerFunction('int(google.protobuf.Timestamp): int', (time: Date) =>
       BigInt(Math.floor(time.getTime() / 1000)),
     );
-    environment.registerFunction(`${ANY_TIME}(dyn): google.protobuf.Timestamp`, timestampOf);
+    environment.registerFunction(`${ANY_TIME}(dyn): google.protobuf.Timestamp`, (value) =>
+      timestampOf(value, Date.now()),
+    );
     environment.registerFunction('millis(google.protobuf.Timestamp): int', (time: Date) => BigInt(time.getTime()));
     environment.registerFunction('json(dyn): string', (value: unknown) => writeJson(value));
     environment.registerFunction('keyBy(dyn, string): map<string, dyn>', keyBy);
@@ -215,12 +217,12 @@ function isTimestampCall(args: unknown): args is unknown[] {
 }
 
 /** Reads what a table's column of times reads. As in CEL, an int counts seconds, unless it is too large for that. */
-export function timestampOf(value: unknown): Date {
+export function timestampOf(value: unknown, nearMs: number): Date {
   if (value instanceof Date) return value;
   const isInRange = (ms: number): boolean => ms >= TIME_RANGE.leastMs && ms <= TIME_RANGE.mostMs;
   if (typeof value === 'bigint' && isInRange(Number(value) * 1000)) return new Date(Number(value) * 1000);
   const isPlain = typeof value === 'string' || typeof value === 'number' || typeof value === 'bigint';
-  const utc = isPlain ? timeInUtc(value) : null;
+  const utc = isPlain ? timeInUtc(value, nearMs) : null;
   // The library takes any text of this length that JavaScript can read, such as the date of an HTTP header.
   const ms = Date.parse(utc ?? (typeof value === 'string' && value.length >= 20 && value.length <= 30 ? value : ''));
   if (!isInRange(ms)) throw new Error('timestamp() takes ISO 8601, or seconds or milliseconds since 1970');

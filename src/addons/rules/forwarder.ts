@@ -11,7 +11,7 @@ import { ItemTally, topicIn } from './items.ts';
 import type { KindContext, RuleKind, RuleMessage } from './kind.ts';
 import type { ResultOutbox } from './outbox.ts';
 import type { OutputParts, ResultContent, ResultSource, RuleOutput } from './output.ts';
-import { type Changes, TopicThrottle } from './pace.ts';
+import { type Changes, type ThrottleUser, TopicThrottle } from './pace.ts';
 import { asReading, isClearing, isRetainedAgain } from './repeats.ts';
 import type { RuleStatus, RuleStore } from './rules.ts';
 import { samplesOf } from './samples.ts';
@@ -29,7 +29,7 @@ interface Throttled extends ResultContent {
   readonly row: number | null;
 }
 
-export class RuleForwarder implements RuleKind {
+export class RuleForwarder implements RuleKind, ThrottleUser<Throttled> {
   readonly needsProvenance: boolean;
   private readonly rule: CompiledRule;
   private readonly parts: RuleForwarderParts;
@@ -49,7 +49,7 @@ export class RuleForwarder implements RuleKind {
     this.counts = counts;
     this.output = output;
     this.changes = output.changes;
-    this.throttle = throttleMs > 0 ? new TopicThrottle(throttleMs, parts.clock, (kept) => this.sendLater(kept)) : null;
+    this.throttle = throttleMs > 0 ? new TopicThrottle<Throttled>(throttleMs, parts.clock, this) : null;
     this.transform = new Transform(rule, () => parts.clock.now());
   }
 
@@ -89,8 +89,9 @@ export class RuleForwarder implements RuleKind {
     return chains.within((chains.tally ?? new ItemTally()).draft(), () => {
       for (const result of this.wouldPass(message)) {
         if (this.isHeld(result)) {
-          if (!this.isStored(message)) continue;
-          if (!store.journal.writing) return 'store-full';
+          // It only replaces a row, and needs no room in its receiver yet.
+          if (this.isStored(message) && !store.journal.writing) return 'store-full';
+          continue;
         }
         const refusal = this.output.refusal(result, message.chain, this.rule.options.qos ?? message.qos);
         if (refusal !== null) return refusal;
@@ -101,6 +102,24 @@ export class RuleForwarder implements RuleKind {
 
   takeRefused(message: RuleMessage): ResultContent[] {
     return this.output.publishes ? this.wouldPass(message).filter((result) => !this.isHeld(result)) : [];
+  }
+
+  sendHeld(kept: Throttled, isSuperseded: boolean): void {
+    const { turn, chains, outbox } = this.parts;
+    // The newer message has taken over its row.
+    const row = isSuperseded ? null : kept.row;
+    this.counts.held.value--;
+    turn.enter();
+    chains.within(kept.tally, () => this.output.sendLater(kept, kept.source, row !== null));
+    if (row !== null) outbox.release(row, this.output);
+    turn.leave();
+  }
+
+  lacksRoom(kept: Throttled): boolean {
+    const { targets, store } = this.parts;
+    // While the disk fails, no newer message is let in.
+    if (kept.row === null || !targets.mayRefuse() || !store.journal.writing) return false;
+    return this.output.refusal(kept, kept.source.chain, kept.source.qos) !== null;
   }
 
   /** The throttle never holds a dead letter. */
@@ -254,14 +273,5 @@ export class RuleForwarder implements RuleKind {
       this.counts.held.value++;
       publication?.trail?.note('kept until its interval has passed');
     }
-  }
-
-  private sendLater(kept: Throttled): void {
-    const { turn, chains, outbox } = this.parts;
-    this.counts.held.value--;
-    turn.enter();
-    chains.within(kept.tally, () => this.output.sendLater(kept, kept.source, kept.row !== null));
-    if (kept.row !== null) outbox.release(kept.row, this.output);
-    turn.leave();
   }
 }

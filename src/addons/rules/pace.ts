@@ -89,20 +89,34 @@ export class Changes {
   }
 }
 
-/** `throttle`: sends a topic's first message immediately, then the latest one at the end of each interval. */
+export interface ThrottleUser<T> {
+  /** @param isSuperseded a newer message of its topic is held in its place */
+  sendHeld(kept: T, isSuperseded: boolean): void;
+  /** Whether a receiver would have to take the message beyond its share. */
+  lacksRoom(kept: T): boolean;
+}
+
+/**
+ * `throttle`: sends a topic's first message immediately, then the latest one at the end of each interval.
+ *
+ * A message for which a receiver has no room is *overdue*, and stays for at most one more interval. If a newer one
+ * comes, the full receiver can do without it. Otherwise it is the topic's last value, which that receiver must take,
+ * and it starts no interval. So a full receiver stops neither the input nor other receivers, and takes only one
+ * message of each topic beyond its share.
+ */
 export class TopicThrottle<T extends { readonly bytes: number }> {
   private readonly ms: number;
   private readonly clock: Clock;
-  private readonly send: (kept: T) => void;
+  private readonly user: ThrottleUser<T>;
   /** By topic. All waits are equally long, so insertion order is due order. */
-  private readonly waits = new Map<string, { dueMs: number; kept: T | null }>();
+  private readonly waits = new Map<string, { dueMs: number; kept: T | null; isOverdue: boolean }>();
   private keptBytes = 0;
   private timer: Timer | null = null;
 
-  constructor(ms: number, clock: Clock, send: (kept: T) => void) {
+  constructor(ms: number, clock: Clock, user: ThrottleUser<T>) {
     this.ms = ms;
     this.clock = clock;
-    this.send = send;
+    this.user = user;
   }
 
   get bytes(): number {
@@ -124,7 +138,7 @@ export class TopicThrottle<T extends { readonly bytes: number }> {
     const key = shortened(topic);
     if (this.waits.has(key)) return false;
     if (this.waits.size >= MOST_TOPICS) this.release(this.waits.keys().next().value ?? '');
-    this.waits.set(key, { dueMs: this.clock.mono() + this.ms, kept: null });
+    this.waits.set(key, { dueMs: this.clock.mono() + this.ms, kept: null, isOverdue: false });
     this.arm();
     return true;
   }
@@ -133,11 +147,13 @@ export class TopicThrottle<T extends { readonly bytes: number }> {
   keep(topic: string, message: T): boolean {
     const wait = this.waits.get(shortened(topic));
     if (wait === undefined) return false;
-    const replaced = wait.kept !== null;
-    this.keptBytes += message.bytes - (wait.kept?.bytes ?? 0);
+    const { kept, isOverdue } = wait;
+    this.keptBytes += message.bytes - (kept?.bytes ?? 0);
     wait.kept = message;
+    wait.isOverdue = false;
+    if (kept !== null && isOverdue) this.user.sendHeld(kept, true);
     if (this.keptBytes > MOST_BYTES) this.makeRoom();
-    return replaced;
+    return kept !== null && !isOverdue;
   }
 
   /** Sends all pending messages and clears the state. */
@@ -156,7 +172,7 @@ export class TopicThrottle<T extends { readonly bytes: number }> {
 
   private sendKept(kept: T): void {
     this.keptBytes -= kept.bytes;
-    this.send(kept);
+    this.user.sendHeld(kept, false);
   }
 
   private release(topic: string): void {
@@ -180,9 +196,9 @@ export class TopicThrottle<T extends { readonly bytes: number }> {
       const { kept } = wait;
       this.waits.delete(topic);
       if (kept === null) continue;
-      // This send starts the next interval.
-      this.waits.set(topic, { dueMs: nowMs + this.ms, kept: null });
-      this.sendKept(kept);
+      const isOverdue = !wait.isOverdue && this.user.lacksRoom(kept);
+      if (!wait.isOverdue) this.waits.set(topic, { dueMs: nowMs + this.ms, kept: isOverdue ? kept : null, isOverdue });
+      if (!isOverdue) this.sendKept(kept);
     }
     this.arm();
   }

@@ -57,7 +57,7 @@ export interface RuleStatus {
   /** Only with `silent_for`: the topics that it watches, and how many of them are silent. */
   readonly watched?: number;
   readonly silent?: number;
-  /** Only with `window`: its series, and the readings for which it has used the time of arrival instead of `time`. */
+  /** Only with `window`: its series, and the readings for which `time` gave no usable time. */
   readonly series?: number;
   readonly untimed?: number;
 }

@@ -59,6 +59,11 @@ function noteOf({ from, to, toNng, toWebhook, toTable }: RuleOptions): RuleNote 
   return { from, target: JSON.stringify([to, toNng, toWebhook, toTable]), removal: 0 };
 }
 
+/** Whether a rule takes the place of one that has left the configuration. */
+export function succeeds(rule: RuleOptions, earlier: RuleOptions): boolean {
+  return isHeir(noteOf(rule), noteOf(earlier));
+}
+
 function isHeir(note: RuleNote, earlier: RuleNote): boolean {
   return note.target === earlier.target && note.from.some((filter) => earlier.from.includes(filter));
 }

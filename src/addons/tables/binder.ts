@@ -107,7 +107,7 @@ export class RowBinder {
     const values: BoundValue[] = present.map((member, i) => {
       if (holdsText(columns[i]) && isNumber(row.sorts[member]) && !this.key.includes(columns[i]))
         watch.mixed(columns[i]);
-      return fitted(row.values[member], columns[i], watch.rounded);
+      return fitted(row.values[member], columns[i], watch.rounded, timeMs);
     });
     if (this.jobId !== null) values.push(fitted(jobId, this.jobId, watch.rounded));
     if (hasArrival) values.push(fitted(new Date(timeMs), columns[values.length], watch.rounded));
@@ -168,6 +168,6 @@ export function timeMsOf({ names, values, timeMs }: ParsedRow): number {
   if (at < 0) return timeMs;
   const own = values[at];
   if (own instanceof Date) return own.getTime();
-  const utc = typeof own === 'object' || typeof own === 'boolean' ? null : timeInUtc(own);
+  const utc = typeof own === 'object' || typeof own === 'boolean' ? null : timeInUtc(own, timeMs);
   return utc === null ? Number.POSITIVE_INFINITY : Date.parse(utc);
 }

@@ -25,8 +25,14 @@ export function sortOf(value: RowValue, isText: boolean): ValueSort {
 /**
  * Throws RowError for a number that would become another one, and for anything else among numbers.
  * @param rounded called if the column is declared with fewer digits than the value has
+ * @param arrivalMs decides which instant is meant by a local time that occurs twice
  */
-export function fitted(given: RowValue, column: DatabaseColumn, rounded: (column: DatabaseColumn) => void): BoundValue {
+export function fitted(
+  given: RowValue,
+  column: DatabaseColumn,
+  rounded: (column: DatabaseColumn) => void,
+  arrivalMs = 0,
+): BoundValue {
   if (given === null) return null;
   if (column.kind === 'bytes') return given instanceof Uint8Array ? given : Buffer.from(textOf(given));
   const value = typeof given === 'string' ? (withoutClosingNul(given) ?? Buffer.from(given)) : given;
@@ -36,7 +42,7 @@ export function fitted(given: RowValue, column: DatabaseColumn, rounded: (column
     case 'json':
       return jsonOf(value);
     case 'time':
-      return timeOf(value, column, rounded);
+      return timeOf(value, column, rounded, arrivalMs);
     case 'date':
       return dateOf(value, column, rounded);
     case 'any':
@@ -85,8 +91,13 @@ function asItIs(value: Present): BoundValue {
   return typeof value === 'bigint' && isInt64(value) ? value : textOf(value);
 }
 
-function timeOf(value: Present, column: DatabaseColumn, rounded: (column: DatabaseColumn) => void): string {
-  const time = inUtc(value, column);
+function timeOf(
+  value: Present,
+  column: DatabaseColumn,
+  rounded: (column: DatabaseColumn) => void,
+  arrivalMs = 0,
+): string {
+  const time = inUtc(value, column, arrivalMs);
   // A server would guess, and read 04.01.2027 as a day in April.
   if (time === null && column.isLoose !== true) throw refusal(value, column, 'takes ISO 8601, as in 2027-01-31T10:00Z');
   const { scale = Infinity } = column;
@@ -104,12 +115,13 @@ function dateOf(value: Present, column: DatabaseColumn, rounded: (column: Databa
 }
 
 /** null if the value is no time. */
-function inUtc(value: Present, column: DatabaseColumn): string | null {
+function inUtc(value: Present, column: DatabaseColumn, arrivalMs: number): string | null {
   if (value instanceof Date) return value.toISOString();
   if (typeof value === 'object' || typeof value === 'boolean') return null;
   // In SQLite, a day alone stays a day.
-  if (typeof value === 'string') return column.isLoose === true && dayIn(value) === value ? null : timeInUtc(value);
-  const time = timeInUtc(value);
+  if (typeof value === 'string')
+    return column.isLoose === true && dayIn(value) === value ? null : timeInUtc(value, arrivalMs);
+  const time = timeInUtc(value, arrivalMs);
   if (time === null) throw refusal(value, column, 'takes seconds or milliseconds since 1970');
   return time;
 }

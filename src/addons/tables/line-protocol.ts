@@ -119,7 +119,7 @@ function nanosecondsOf({ values, sorts, jobId, timeMs, shownMs }: ParsedRow, at:
   if (own === null) return joined(timeMs, serialOf(jobId) % NS_PER_MS);
   if (own instanceof Date)
     return joined(own.getTime(), Math.abs(own.getTime() - shownMs) < NOW_MS ? serialOf(jobId) % NS_PER_MS : 0);
-  const utc = typeof own === 'object' || typeof own === 'boolean' ? null : timeInUtc(own);
+  const utc = typeof own === 'object' || typeof own === 'boolean' ? null : timeInUtc(own, timeMs);
   if (utc === null) {
     const shown = cutText(textOf(own), SHOWN_CHARACTERS);
     throw new RowError('refused', `${shown} is no time: ISO 8601 expected, or seconds or milliseconds since 1970`);

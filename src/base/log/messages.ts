@@ -184,7 +184,8 @@ export const MESSAGES = {
   'RULE-ERROR': 'a rule cannot be applied to a message',
   'RULE-LOOP': 'rules form a loop; the message is not processed further',
   'RULE-LATE': 'a reading has come after its window closed, and is left out',
-  'RULE-TIME': 'a reading has no time, or one before 2020 or over a minute ahead, so its time of arrival is used',
+  'RULE-TIME':
+    'a reading has no time, or one before 2020 or over a minute ahead, so it joins the open window, or opens one',
   'RULE-SERIES': 'a rule has no room for the window of another topic or item, so this reading is left out',
   'RULE-CLOCK': 'the clock was set back by more than a window, so all windows were closed and a start may repeat',
   'RULE-STATE': 'stored windows or results of rules cannot be read, and are dropped',

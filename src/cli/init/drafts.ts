@@ -104,19 +104,19 @@ ${STORE}${CONSOLE}
 tables.raw { path = "data/raw.db", keep = "7 days" }
 rules.raw { from = ["tele/+/SENSOR", "sensor/+/+"], to_table = raw }
 
-# One row for each device, with its newest values.
+# One row for each device, with its newest values. An old reading from a buffer does not replace them.
 tables.newest { path = "data/newest.db", key = ["device"] }
 rules.newest_energy {
   from = ["tele/+/SENSOR"]
   set {
-    device = "topic.split('/')[1]"
+    device = "topic.split('/')[1]", time = "payload.Time"
     power = "double(payload.ENERGY.Power)", total = "double(payload.ENERGY.Total)"
   }
   to_table = newest
 }
 rules.newest_heat {
   from = ["sensor/+/heat"]
-  set = { device = "topic.split('/')[1]", heat = "double(payload)" }
+  set = { device = "topic.split('/')[1]", time = "now", heat = "double(payload)" }
   to_table = newest
 }
 

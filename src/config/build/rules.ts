@@ -14,7 +14,7 @@ import { type CheckedRules, DAY_MS, REPUB, REPUB_SERVER, RULE } from '../schema/
 import type { CheckedRoot } from '../schema/schema.ts';
 import type { Sink } from '../sink.ts';
 import { readSql } from '../text/rule-sql.ts';
-import { checkRowRule } from './tables.ts';
+import { checkRowRule, mergesItems } from './tables.ts';
 
 const MIN_WINDOW_MS = 1000;
 
@@ -55,6 +55,9 @@ export function buildRule(name: string, block: ValueOf<typeof RULE>, sink: Sink)
   else if (rule.to === '' && targetsOf(rule).length === 0) sink.refuse(block, 'to', PHRASES.needsTarget);
   checkKind(rule, block, sink);
   if (rule.windowMs > 0) checkWindow(rule, block, sink);
+  const fields = block.set.map(([field]) => field);
+  if (rule.to !== '' && !/\{(?:key|item)/.test(rule.to) && mergesItems(block, fields))
+    sink.refuse(block, 'to', 'the results of the items could not be told apart; add {key}, or put key into set');
   if (rule.each !== '') checkEach(rule, block, sink);
   const places = Object.fromEntries(
     ['from', 'each', 'where', 'set', 'to', 'changed', 'value', 'time'].map(

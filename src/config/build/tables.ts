@@ -22,6 +22,13 @@ const POSTGRES_COLUMNS: readonly string[] = ['tableoid', 'xmin', 'cmin', 'xmax',
 /** Those that can tell the rows of a rule without `set` apart. */
 const DEFAULT_COLUMNS: readonly string[] = ['topic', 'key', 'payload'];
 
+const MERGED_ITEMS =
+  'the items of a rule with each and window would overwrite each other; ' +
+  'add the column "key", or one that set fills with key';
+const MIXED_TIMES =
+  'has no time, but another rule of its table has one, whose rows would count as older and be ignored; ' +
+  'give time to all of them or to none, or write time = "now" here if they never fill the same row';
+
 type TableBlock = ValueOf<typeof TABLE>;
 type RuleBlock = ValueOf<typeof RULE>;
 
@@ -87,6 +94,26 @@ function checkKey(block: TableBlock, rules: readonly RuleBlock[], sink: Sink): v
     for (const name of key.filter((one) => !filled.includes(one.toLowerCase())))
       sink.refuse(rule, 'set', `lacks the column "${name}", which is in the key of its table`);
   }
+  if (key.length === 0) return;
+  for (const rule of rules) if (mergesItems(rule, key)) sink.refuse(block, 'key', MERGED_ITEMS);
+  // A row has one time, and a device's is nearly always older than the last arrival.
+  const isTimed = (rule: RuleBlock): boolean =>
+    rule.window > 0 || rule.set.some(([name]) => name.toLowerCase() === TIME);
+  for (const rule of rules.some(isTimed) ? rules.filter((one) => !isTimed(one)) : [])
+    sink.refuse(rule, 'set', MIXED_TIMES);
+}
+
+/**
+ * Whether the results for the items of a window are sure to be alike in these columns. They are not if `where` may
+ * choose one item, or if `set` may give each item a column of its own.
+ */
+export function mergesItems({ window, each, where, set }: RuleBlock, columns: readonly string[]): boolean {
+  if (window === 0 || each === '' || /\b(?:key|item)\b/.test(where)) return false;
+  const names = columns.map((name) => name.toLowerCase());
+  if (set.length === 0) return !names.includes('key');
+  return !set.some(
+    ([name, text]) => /\bkey\b/.test(text) && (text.trim() !== 'key' || names.includes(name.toLowerCase())),
+  );
 }
 
 function checkInflux(block: TableBlock, measurement: string, rules: readonly RuleBlock[], sink: Sink): void {
@@ -103,6 +130,7 @@ function checkInflux(block: TableBlock, measurement: string, rules: readonly Rul
     if (tag.toLowerCase() === TIME) sink.refuse(block, 'tags', 'time cannot be a tag');
     else if (rules.length > 0 && !filled.includes(tag)) sink.refuse(block, 'tags', `no rule sets the column "${tag}"`);
   }
+  if (tags !== null && rules.some((rule) => mergesItems(rule, tags))) sink.refuse(block, 'tags', MERGED_ITEMS);
   checkInfluxName(block, 'table', measurement, sink);
   for (const rule of rules) for (const name of columnsOf(rule)) checkInfluxName(rule, 'set', name, sink);
 }

@@ -91,7 +91,7 @@ export class RulesControl implements RuleControl, Part {
     this.fetches = new RetainedFetches(parts.broker);
   }
 
-  async prepare({ before, next: { config }, effects }: Transition): Promise<Prepared> {
+  async prepare({ before, next: { config }, dryRun, effects }: Transition): Promise<Prepared> {
     const { rules, warnings } = await checkRules(config);
     effects.warnings.push(...warnings.map(formatProblem));
     // Rules that were removed while the gateway was stopped may have left something to send.
@@ -101,6 +101,7 @@ export class RulesControl implements RuleControl, Part {
     const engine = config.rules.length === 0 && unsent.length === 0 ? this.engine : await this.load();
     if (rules.some(({ windowMs }) => windowMs > 0) || unsent.some(([name]) => name.startsWith(WINDOW_TABLE)))
       await engine?.loadWindows();
+    if (dryRun) effects.warnings.push(...(engine?.forecast(rules.map(optionsOf)) ?? []));
     // A rule that is only switched off keeps its topics, so that switching it on repeats no alarm.
     const watching = config.rules.filter(({ silentForMs }) => silentForMs > 0);
     return {

@@ -2,6 +2,7 @@
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { flatten } from '../../../src/addons/rules/items.ts';
 import type { RuleOptions } from '../../../src/addons/rules/rules.ts';
+import { timeInUtc } from '../../../src/mqtt/time-value.ts';
 import { RuleRig } from './rig.ts';
 import { RULE } from './support.ts';
 
@@ -29,6 +30,12 @@ function sentAfter(rig: RuleRig, ms: number): Record<string, unknown>[] {
 
 function timed(rig: RuleRig, v: number, seconds: number, topic = 'in/a'): void {
   rig.publish(topic, { v, t: T0 + seconds * 1000 });
+}
+
+function useBerlin(): void {
+  const { TZ } = process.env;
+  process.env.TZ = 'Europe/Berlin';
+  onTestFinished(() => void (TZ === undefined ? delete process.env.TZ : (process.env.TZ = TZ)));
 }
 
 function fields(...names: string[]): RuleOptions['set'] {
@@ -96,12 +103,70 @@ describe('alignment', () => {
     ['2023-03-25T23:00:00.000Z', 23],
     ['2023-10-28T22:00:00.000Z', 25],
   ])('1d is the local day that begins at %s, with %i hours', async (start, hours) => {
-    const { TZ } = process.env;
-    process.env.TZ = 'Europe/Berlin';
-    onTestFinished(() => void (TZ === undefined ? delete process.env.TZ : (process.env.TZ = TZ)));
+    useBerlin();
     const rig = await rigWith({ ...TIMED, windowMs: 1440 * MINUTE, set: fields('start', 'count') });
     for (let hour = 0; hour <= hours; hour++) rig.publish('in/a', { v: 1, t: Date.parse(start) + hour * 60 * MINUTE });
     expect(sentAfter(rig, 0)).toEqual([{ start, count: hours }]);
+  });
+});
+
+describe('a local time that occurs twice', () => {
+  const startMs = Date.UTC(2024, 9, 27, 0, 0);
+  const minutes = Array.from({ length: 130 }, (_, minute) => startMs + (minute - 5) * MINUTE);
+
+  test.each([
+    ['at once', 0, 0],
+    ['five minutes later', 5 * MINUTE, 0],
+    ['from a buffer, in the repeated hour', 0, startMs + 80 * MINUTE],
+    ['from a buffer, hours later', 0, startMs + 300 * MINUTE],
+  ])('gives exact windows if it arrives %s', async (_, delayMs, backMs) => {
+    useBerlin();
+    const rig = await rigWith({ ...TIMED, set: [['at', 'millis(start)']] });
+    for (const ms of minutes) {
+      rig.clock.setWall(Math.max(ms + delayMs, backMs));
+      rig.publish('in/a', { v: 1, t: new Date(ms).toLocaleString('sv') });
+    }
+    const starts = sentAfter(rig, 3 * MINUTE).map(({ at }) => at);
+    expect([starts, rig.status()?.dropped]).toEqual([minutes, {}]);
+  });
+
+  test('is, for a table, the instant nearer to the arrival', () => {
+    useBerlin();
+    const read = (ms: number): string | null => timeInUtc(new Date(ms).toLocaleString('sv'), ms + 2000);
+    expect(minutes.map(read)).toEqual(minutes.map((ms) => new Date(ms).toISOString()));
+    expect(timeInUtc('2024-10-27T00:30Z', Infinity)).toBe('2024-10-27T00:30:00.000Z');
+  });
+});
+
+describe('readings without a usable time', () => {
+  test.each([0, 3, 5])('make no reading of a buffer late, from place %i', async (place) => {
+    const rig = await rigWith(TIMED);
+    for (let i = 0; i < 18; i++) timed(rig, 1, i === place ? -T0 / 1000 : i * 10 - 3600);
+    expect(sentAfter(rig, 3 * MINUTE)).toEqual([-3600, -3540, -3480].map((at) => ({ at, sum: 6 })));
+  });
+
+  test('go on by the clock of a meter that is an hour behind, for many windows', async () => {
+    const rig = await rigWith(TIMED);
+    for (let i = 0; i < 60; i++) {
+      timed(rig, 1, i >= 3 && i < 40 ? -T0 / 1000 : i * 10 - 3600);
+      rig.clock.advance(10_000);
+    }
+    const sent = sentAfter(rig, 3 * MINUTE);
+    expect(sent.reduce((sum, one) => sum + Number(one.sum), 0)).toBe(60);
+    expect(sent.map(({ at }) => at)).toEqual([0, 1, 2, 3, 4, 5, 6, 7, 8, 9].map((minute) => minute * 60 - 3600));
+  });
+
+  test('do not open a closed window again', async () => {
+    const rig = await rigWith(TIMED);
+    timed(rig, 1, 0);
+    rig.clock.advance(5 * MINUTE);
+    rig.publish('in/a', { v: 2 });
+    timed(rig, 4, 30);
+    timed(rig, 8, 70);
+    expect(sentAfter(rig, 3 * MINUTE)).toEqual([
+      { at: 0, sum: 1 },
+      { at: 60, sum: 10 },
+    ]);
   });
 });
 

@@ -12,6 +12,8 @@ export interface SentReading {
   readonly meter: number;
   readonly number: number;
   readonly timeMs: number;
+  /** It says 1970 instead. It must count once, in any window, and make no other reading late. */
+  readonly isUntimed: boolean;
   /** The gateway's clock cannot have shown less when it arrived. */
   sentMs: number;
   readonly message: Outgoing;
@@ -46,7 +48,10 @@ function timesIn({ sum }: Result, { number }: SentReading): number {
 function allowed(rule: Rule, reading: SentReading, earlier: readonly SentReading[], mayRepeatStart: boolean): number[] {
   const most = reading.message.qos === 1 ? reading.sends : 1;
   // [exception 18] A reading for a later window has closed its own.
-  const closers = rule === 'timed' ? earlier.filter((one) => startOf(one) > startOf(reading)) : [];
+  const closers =
+    rule === 'timed' && !reading.isUntimed
+      ? earlier.filter((one) => !one.isUntimed && startOf(one) > startOf(reading))
+      : [];
   if (closers.some(isAcknowledged) && !mayRepeatStart) return [0, 0];
   return [isAcknowledged(reading) && closers.length === 0 ? 1 : 0, most];
 }
@@ -57,11 +62,13 @@ function* judgeResult(rule: Rule, result: Result, readings: readonly SentReading
   const count = inside.reduce((sum, reading) => sum + timesIn(result, reading), 0);
   if (count !== result.count || result.min !== values[0] || result.max !== values.at(-1))
     yield 'is not of its readings';
-  if (inside.some((one) => (rule === 'timed' ? startOf(one) !== result.start : one.sentMs >= result.start + WINDOW_MS)))
+  const placed = inside.filter(({ isUntimed }) => rule !== 'timed' || !isUntimed);
+  if (placed.some((one) => (rule === 'timed' ? startOf(one) !== result.start : one.sentMs >= result.start + WINDOW_MS)))
     yield 'has a reading of another window';
   const latest = rule === 'timed' ? inside.toSorted((a, b) => a.timeMs - b.timeMs).at(-1) : inside.at(-1);
   const hasRepeats = inside.some(({ sends }) => sends > 1);
-  if (!hasRepeats && result.last !== BASE ** (latest?.number ?? 0)) yield 'has the wrong last value';
+  if (!hasRepeats && placed.length === inside.length && result.last !== BASE ** (latest?.number ?? 0))
+    yield 'has the wrong last value';
 }
 
 function* judgeSeries(rule: Rule, meter: number, observed: Observed): Iterable<string> {

@@ -79,7 +79,7 @@ class Story {
   }
 
   private write(): void {
-    const set = `{ start = "millis(start)", count = count, sum = sum, min = min, max = max, last = last }`;
+    const set = `{ key = key, start = "millis(start)", count = count, sum = sum, min = min, max = max, last = last }`;
     const common = `window = ${WINDOW_MS}ms, set = ${set}, max_values = ${100 + this.revision}`;
     const ofMeters = `${common}, from = "in/+", qos = ${this.resultQos}`;
     const keys: Record<RuleName, string> = {
@@ -88,7 +88,11 @@ class Story {
       second: `${common}, from = "out/arrival/+", qos = 2, value = "payload.sum"`,
       slow: `from = "in/+", throttle = 7s, qos = 1, max_values = ${100 + this.revision}`,
     };
-    this.plant.write(this.rules.map((name) => `rules.${name} { ${keys[name]}, to = "out/${name}/{1}" }`).join('\n'));
+    // Every other revision renames the rules.
+    const suffix = this.revision >> 1;
+    this.plant.write(
+      this.rules.map((name) => `rules.${name}${suffix} { ${keys[name]}, to = "out/${name}/{1}" }`).join('\n'),
+    );
   }
 
   private send(): void {
@@ -99,10 +103,12 @@ class Story {
     const nowMs = plant.clock.now();
     this.timesMs[meter] = Math.min(nowMs, this.timesMs[meter] + random.pick([0, 1, 2000, 5000, 10_000, 40_000]));
     const timeMs = this.timesMs[meter] - random.pick([0, 0, 0, 0, 3000, 15_000]);
-    const qos = random.pick<Qos>([0, 1, 1, 2, 2]);
-    const payload = JSON.stringify({ v: BASE ** number, t: timeMs });
+    // Two readings without a time could close a window of the present, and so could one that is repeated.
+    const isUntimed = random.below(8) === 0 && !this.readings.some((one) => one.meter === meter && one.isUntimed);
+    const qos = isUntimed ? 2 : random.pick<Qos>([0, 1, 1, 2, 2]);
+    const payload = JSON.stringify({ v: BASE ** number, t: isUntimed ? 8 : timeMs });
     const message: Outgoing = { topic: `in/${meter}`, payload, qos, retain: false };
-    this.readings.push({ meter, number, timeMs, sentMs: nowMs - 1, message, sends: 1 });
+    this.readings.push({ meter, number, timeMs, isUntimed, sentMs: nowMs - 1, message, sends: 1 });
     this.meters[meter].publish([message]);
   }
 

@@ -5,13 +5,12 @@ import { type ItemCount, type Items, stateOf } from '../items.ts';
 import { numberIn } from '../pace.ts';
 import { type ItemFailure, mapItems, type SplitInput } from '../split.ts';
 import { Transform, type TransformOutcome } from '../transform.ts';
+import { AHEAD_MS, type ReadingTime } from './window.ts';
 
 /** An earlier time comes from a device whose clock is not set. */
 const EARLIEST_MS = Date.UTC(2020, 0, 1);
-/** How far the clock of a device may be ahead. */
-export const AHEAD_MS = 60_000;
 
-export interface SeriesReading {
+export interface SeriesReading extends ReadingTime {
   readonly outcome: 'passed';
   /** The name or index of its item; null without `each`. */
   readonly key: string | null;
@@ -19,8 +18,6 @@ export interface SeriesReading {
   readonly series: string;
   /** null if it is no number. */
   readonly value: number | null;
-  /** null if it has no usable time of its own. */
-  readonly timeMs: number | null;
 }
 
 export class ReadingFinder {
@@ -29,6 +26,7 @@ export class ReadingFinder {
   /** The items of a message usually share their time, which is slow to read. */
   private lastTime: unknown = null;
   private lastTimeMs = Number.NaN;
+  private lastRepeatMs = Number.NaN;
 
   constructor(rule: CompiledRule, now: () => number) {
     this.rule = rule;
@@ -63,14 +61,16 @@ export class ReadingFinder {
       return { outcome: selected === 'passed' ? 'error' : selected, key, error: transform.error };
     const value = numberOf(given);
     const timeMs = value === null || this.rule.time === null ? null : this.timeMs(nowMs);
-    return { outcome: 'passed', key, series: key === null ? topic : stateOf(topic, key), value, timeMs };
+    const repeatMs = timeMs !== null && this.lastRepeatMs <= nowMs + AHEAD_MS ? this.lastRepeatMs : timeMs;
+    return { outcome: 'passed', key, series: key === null ? topic : stateOf(topic, key), value, timeMs, repeatMs };
   }
 
   private timeMs(nowMs: number): number | null {
     const time = this.transform.readingTime();
     if (time !== this.lastTime) {
       this.lastTime = time;
-      this.lastTimeMs = millisecondsIn(time);
+      this.lastTimeMs = millisecondsIn(time, 0);
+      this.lastRepeatMs = typeof time === 'string' ? millisecondsIn(time, Infinity) : this.lastTimeMs;
     }
     return this.lastTimeMs >= EARLIEST_MS && this.lastTimeMs <= nowMs + AHEAD_MS ? this.lastTimeMs : null;
   }
@@ -83,10 +83,10 @@ function numberOf(value: unknown): number | null {
 }
 
 /** NaN if the value is no time. */
-function millisecondsIn(time: unknown): number {
+function millisecondsIn(time: unknown, nearMs: number): number {
   try {
     // A device's number counts as the same in any type: milliseconds since 1970 may come as an int too.
-    return timestampOf(typeof time === 'bigint' ? Number(time) : time).getTime();
+    return timestampOf(typeof time === 'bigint' ? Number(time) : time, nearMs).getTime();
   } catch {
     return Number.NaN;
   }

@@ -22,18 +22,19 @@ import type { RuleOptions, RuleStatus } from '../rules.ts';
 import { samplesOf } from '../samples.ts';
 import { failureText } from '../split.ts';
 import { Transform, type TransformOutcome } from '../transform.ts';
-import { AHEAD_MS, ReadingFinder, type SeriesReading } from './readings.ts';
+import { ReadingFinder, type SeriesReading } from './readings.ts';
 import type { SeriesTable } from './series.ts';
 import { type TimeoutUser, WindowTimeouts } from './timeouts.ts';
 import {
-  arrivalMs,
+  AHEAD_MS,
   close,
   earliestMs,
   fold,
+  isFixed,
   isOver,
-  NO_WINDOW,
   rewind,
   summaryOf,
+  timeOf,
   type WindowState,
 } from './window.ts';
 
@@ -152,7 +153,7 @@ export class WindowRunner implements RuleKind, TimeoutUser {
       for (const sample of samples) this.takeSample({ ...message, input: sample }, publication, count, nowMs, monoMs);
   }
 
-  /** A reading is refused while it cannot be stored, and while a receiver would refuse the result of its window. */
+  /** A reading is refused while it cannot be stored, or if it opens a window whose result a receiver would refuse. */
   refusal(message: RuleMessage): DropCause | null {
     const { rule, output } = this.context;
     const nowMs = this.parts.clock.now();
@@ -161,7 +162,9 @@ export class WindowRunner implements RuleKind, TimeoutUser {
       for (const one of this.finder.find({ ...message, input }, nowMs, count)) {
         if (one.outcome !== 'passed' || one.value === null) continue;
         if (!this.parts.store.journal.writing) return 'store-full';
-        const result = this.resultOf(one.series, fold(NO_WINDOW, one.value, nowMs, this.lengthMs, true));
+        const state = this.series.peek(one.series);
+        if (state.count > 0 && state.isAcknowledged && !isOver(state, timeOf(state, one, nowMs))) continue;
+        const result = this.resultOf(one.series, fold(close(state), one.value, one, nowMs, this.lengthMs, true));
         const refusal =
           typeof result === 'string' ? null : output.refusal(result, message.chain, resultQos(this.options));
         if (refusal !== null) return refusal;
@@ -232,7 +235,7 @@ export class WindowRunner implements RuleKind, TimeoutUser {
       return 'too-many-series';
     }
     const before = series.stateOf(id);
-    const timeMs = reading.timeMs ?? arrivalMs(before, nowMs);
+    const timeMs = timeOf(before, reading, nowMs);
     if (timeMs < earliestMs(before)) {
       this.warn('RULE-LATE', reading);
       return 'late';
@@ -243,10 +246,12 @@ export class WindowRunner implements RuleKind, TimeoutUser {
     }
     const closes = isOver(before, timeMs);
     if (closes) this.post(id, before);
-    const state = fold(closes ? close(before) : before, reading.value, timeMs, this.lengthMs, message.qos > 0);
-    series.noteReading(id, state, this.passedBefore(message), monoMs);
+    const state = fold(closes ? close(before) : before, reading.value, reading, nowMs, this.lengthMs, message.qos > 0);
+    // Readings without a time cannot close such a window, so they must not keep it open either.
+    const arrivedMs = reading.timeMs === null && isFixed(state) ? series.arrivedMs(id) : monoMs;
+    series.noteReading(id, state, this.passedBefore(message), arrivedMs);
     cells.readings.value++;
-    if (state.count === 1) this.timeouts.opened(id, nowMs, monoMs);
+    if (state.endMs !== before.endMs || state.count === 1) this.timeouts.opened(id, nowMs, monoMs);
     if (!this.parts.store.journal.durable || (message.qos === 0 && !closes)) return null;
     const isAwaited = message.qos > 0 && publication !== null;
     series.save(id, state, isAwaited);

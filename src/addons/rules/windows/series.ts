@@ -13,10 +13,10 @@ import { NO_WINDOW, type WindowState } from './window.ts';
 
 const RULE_KEY = 'rule';
 /** The numbers of a WindowState. In memory, the time of the last arrival follows. */
-const FIELDS = 11;
+const FIELDS = 13;
 const STRIDE = FIELDS + 1;
 /** The memory of a series, without the characters of its name. */
-const SERIES_BYTES = 220;
+const SERIES_BYTES = 236;
 const FIRST_SERIES = 64;
 const DIRECT: readonly string[] = [];
 
@@ -51,6 +51,8 @@ class SeriesRow {
       increase,
       counter,
       +isAcknowledged,
+      this.state.lagMs,
+      this.state.slackMs,
     ]);
   }
 }
@@ -61,7 +63,7 @@ export class SeriesTable {
   damaged = 0;
   /** The options under which the windows were collected, as JSON. */
   definition: string;
-  private readonly table: ClaimedTable;
+  private table: ClaimedTable;
   private readonly ids = new Map<string, number>();
   private readonly names: string[] = [];
   private readonly passed: (readonly string[])[] = [];
@@ -115,6 +117,12 @@ export class SeriesTable {
     return id;
   }
 
+  /** The state of a series, which is not added if it is unknown. */
+  peek(name: string): WindowState {
+    const id = this.ids.get(name);
+    return id === undefined ? NO_WINDOW : this.stateOf(id);
+  }
+
   nameOf(id: number): string {
     return this.names[id];
   }
@@ -152,6 +160,8 @@ export class SeriesTable {
       increase: numbers[at + 8],
       counter: numbers[at + 9],
       isAcknowledged: numbers[at + 10] === 1,
+      lagMs: numbers[at + 11],
+      slackMs: numbers[at + 12],
     };
   }
 
@@ -192,6 +202,15 @@ export class SeriesTable {
     this.table.delete(String(id));
   }
 
+  /** Stores all series under the name of another rule, which has none. */
+  rename(tables: StateTables, rule: string): void {
+    const old = this.table;
+    this.table = tables.claim(WINDOW_TABLE + rule);
+    this.table.put(RULE_KEY, this.definition);
+    for (const id of this.ids.values()) this.save(id, this.stateOf(id), false);
+    old.clear();
+  }
+
   /** Deletes the table from the store. It must not be used afterwards. */
   drop(): void {
     this.table.clear();
@@ -227,6 +246,8 @@ export class SeriesTable {
     numbers[at + 8] = state.increase;
     numbers[at + 9] = state.counter;
     numbers[at + 10] = state.isAcknowledged ? 1 : 0;
+    numbers[at + 11] = state.lagMs;
+    numbers[at + 12] = state.slackMs;
   }
 
   private restore(key: string, row: unknown): void {

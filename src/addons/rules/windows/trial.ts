@@ -7,9 +7,9 @@ import { Transform } from '../transform.ts';
 import { failure, inputsOf, resultIn, UNMATCHED } from '../trial.ts';
 import { ReadingFinder } from './readings.ts';
 import { makeResult } from './runner.ts';
-import { arrivalMs, close, earliestMs, fold, isOver, NO_WINDOW, type WindowState } from './window.ts';
+import { close, earliestMs, fold, isOver, NO_WINDOW, timeOf, type WindowState } from './window.ts';
 
-const UNTIMED = 'time gives no usable time, so the time of arrival is used';
+const UNTIMED = 'time gives no usable time, so the open window or the time of arrival is used';
 
 export function tryWindows(
   rule: CompiledRule,
@@ -39,7 +39,7 @@ export function tryWindows(
         continue;
       }
       const before = states.get(one.series) ?? NO_WINDOW;
-      const timeMs = one.timeMs ?? arrivalMs(before, nowMs);
+      const timeMs = timeOf(before, one, nowMs);
       if (one.value === null) items.push({ key, outcome: 'filtered', reason: 'the value is not a number' });
       else if (timeMs < earliestMs(before))
         items.push({ key, outcome: 'filtered', reason: 'late: its window has closed' });
@@ -47,7 +47,10 @@ export function tryWindows(
         const closes = isOver(before, timeMs);
         if (closes) send(one.series, before);
         if (one.timeMs === null && rule.time !== null) untimed.add(one.series);
-        states.set(one.series, fold(closes ? close(before) : before, one.value, timeMs, rule.options.windowMs, false));
+        states.set(
+          one.series,
+          fold(closes ? close(before) : before, one.value, one, nowMs, rule.options.windowMs, false),
+        );
       }
     }
   for (const [series, state] of states) send(series, state);

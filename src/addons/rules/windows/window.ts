@@ -1,9 +1,24 @@
 // The state of one series, and the functions that change it. A series keeps sums, not messages. Pure.
+//
+// A reading without a usable time must not make later readings late. So it joins the open window. If there is none, it
+// opens a *provisional* one, at the time that its device's clock should show. The first reading with a time can move
+// that window back.
 import { DAY_MS } from '../../../config/schema/rules.ts';
 import type { WindowSummary } from '../expression.ts';
 
 /** A counter that falls below this share of its value has been reset. Home Assistant draws the line there too. */
 const RESET_SHARE = 0.9;
+
+/** How far the clock of a device may be ahead. */
+export const AHEAD_MS = 60_000;
+const FIXED = -1;
+
+export interface ReadingTime {
+  /** null if it has no usable time of its own. */
+  readonly timeMs: number | null;
+  /** The second instant of a local time that has occurred twice; otherwise the same as `timeMs`. */
+  readonly repeatMs: number | null;
+}
 
 export interface WindowState {
   /** The open window, or the last closed one. The start belongs to it, and the end does not. */
@@ -22,18 +37,32 @@ export interface WindowState {
   readonly counter: number;
   /** Whether one of its readings had QoS 1 or 2. */
   readonly isAcknowledged: boolean;
+  /** How far the last reading with a time was behind its arrival. */
+  readonly lagMs: number;
+  /** How far a provisional window can move back without reaching a closed one; otherwise FIXED. */
+  readonly slackMs: number;
 }
 
-export const NO_WINDOW: WindowState = emptied(0, 0, 0);
+export const NO_WINDOW: WindowState = emptied(0, 0, 0, 0);
 
 /** The earliest time that the series still takes. */
-export function earliestMs({ count, startMs, endMs }: WindowState): number {
-  return count > 0 ? startMs : endMs;
+export function earliestMs({ count, startMs, endMs, slackMs }: WindowState): number {
+  return count > 0 ? startMs - Math.max(slackMs, 0) : endMs;
 }
 
-/** The time of a reading that has none of its own. A clock that was set back a little makes no reading late. */
-export function arrivalMs(state: WindowState, nowMs: number): number {
-  return Math.max(nowMs, state.count > 0 ? state.lastMs : state.endMs);
+/** Whether a window is open, and one of its readings had a time. */
+export function isFixed({ count, slackMs }: WindowState): boolean {
+  return count > 0 && slackMs === FIXED;
+}
+
+/** The time at which a reading counts. A clock that was set back a little makes no reading late. */
+export function timeOf(state: WindowState, { timeMs, repeatMs }: ReadingTime, nowMs: number): number {
+  const reachedMs = state.count > 0 ? state.lastMs : state.endMs;
+  if (timeMs === null) return isFixed(state) ? reachedMs : Math.max(nowMs - state.lagMs, reachedMs);
+  if (repeatMs === null || repeatMs === timeMs) return timeMs;
+  // A buffer has the repeated hour twice, so the arrival alone cannot decide.
+  const hasPassed = timeMs < earliestMs(state) || reachedMs - timeMs > (repeatMs - timeMs) / 2;
+  return hasPassed || Math.abs(nowMs - state.lagMs - repeatMs) <= AHEAD_MS ? repeatMs : timeMs;
 }
 
 /** Whether the open window must be closed before a reading of this time is folded. */
@@ -45,16 +74,21 @@ export function isOver({ count, endMs }: WindowState, timeMs: number): boolean {
 export function fold(
   state: WindowState,
   value: number,
-  timeMs: number,
+  time: ReadingTime,
+  nowMs: number,
   lengthMs: number,
   isAcknowledged: boolean,
 ): WindowState {
+  const timeMs = timeOf(state, time, nowMs);
+  const isTimed = time.timeMs !== null;
   const isFirst = state.count === 0;
-  const isLatest = isFirst || timeMs >= state.lastMs;
+  const setsStart = isFirst || (isTimed && !isFixed(state));
+  const startMs = setsStart ? startOf(timeMs, lengthMs, 0) : state.startMs;
+  const isLatest = setsStart || timeMs >= state.lastMs;
   const step = isLatest ? stepOf(state.counter, value) : null;
   return {
-    startMs: isFirst ? startOf(timeMs, lengthMs, 0) : state.startMs,
-    endMs: isFirst ? startOf(timeMs, lengthMs, 1) : state.endMs,
+    startMs,
+    endMs: setsStart ? startOf(timeMs, lengthMs, 1) : state.endMs,
     count: state.count + 1,
     sum: state.sum + value,
     min: isFirst ? value : Math.min(state.min, value),
@@ -64,16 +98,18 @@ export function fold(
     increase: state.increase + (step ?? 0),
     counter: step === null ? state.counter : value,
     isAcknowledged: state.isAcknowledged || isAcknowledged,
+    lagMs: isTimed && isLatest ? Math.max(nowMs - timeMs, 0) : state.lagMs,
+    slackMs: isTimed ? FIXED : isFirst ? Math.max(startMs - state.endMs, 0) : state.slackMs,
   };
 }
 
-export function close({ startMs, endMs, counter }: WindowState): WindowState {
-  return emptied(startMs, endMs, counter);
+export function close({ startMs, endMs, counter, lagMs }: WindowState): WindowState {
+  return emptied(startMs, endMs, counter, lagMs);
 }
 
 /** Closes the window, and lets the series take readings of any time again. */
 export function rewind({ counter }: WindowState): WindowState {
-  return emptied(0, 0, counter);
+  return emptied(0, 0, counter, 0);
 }
 
 export function summaryOf({ startMs, count, sum, min, max, last, increase }: WindowState): WindowSummary {
@@ -82,7 +118,7 @@ export function summaryOf({ startMs, count, sum, min, max, last, increase }: Win
   return { start: new Date(startMs), count: BigInt(count), sum, mean, min, max, last, increase };
 }
 
-function emptied(startMs: number, endMs: number, counter: number): WindowState {
+function emptied(startMs: number, endMs: number, counter: number, lagMs: number): WindowState {
   return {
     startMs,
     endMs,
@@ -95,6 +131,8 @@ function emptied(startMs: number, endMs: number, counter: number): WindowState {
     increase: 0,
     counter,
     isAcknowledged: false,
+    lagMs,
+    slackMs: 0,
   };
 }
 

@@ -2,21 +2,37 @@
 //
 // This file keeps the windows of a rule while the rule itself is replaced. They go on, unless the new rule counts
 // something else or no longer reads their topic. Then the old rule sends them as they are, and so does a rule that is
-// removed. The store has the options of the old rule, so the same happens if the file changed during a stop.
+// removed, unless it has only been renamed. The store has the options of the old rule, so the same happens if the file
+// changed during a stop.
 
 import { isRecord, parseJson } from '../../../base/text/json.ts';
 import { WINDOW_TABLE } from '../../../mqtt/client-id.ts';
 import type { Properties } from '../../../mqtt/property.ts';
 import { type CompiledRule, type Compiler, sourceFor } from '../compiler.ts';
+import { topicIn } from '../items.ts';
 import type { KindContext } from '../kind.ts';
 import { contextOf } from '../rule.ts';
 import type { RuleOptions, RuleSample, RuleTrial } from '../rules.ts';
+import { succeeds } from '../succession.ts';
 import { type WindowParts, WindowRunner } from './runner.ts';
 import { SeriesTable } from './series.ts';
 import { tryWindows } from './trial.ts';
 
-/** The keys that decide what a window contains. */
-const DEFINING = ['windowMs', 'value', 'each', 'time'] as const;
+/** The spaces of an expression, and the texts in quotes within which they matter. */
+const SPACES = /("(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*')|\s+/g;
+
+/** Whether two rules agree in the keys that decide what a window contains. */
+function countsAlike(a: RuleOptions, b: RuleOptions): boolean {
+  const isSame = (key: 'value' | 'each' | 'time'): boolean =>
+    a[key].replace(SPACES, '$1') === b[key].replace(SPACES, '$1');
+  return a.windowMs === b.windowMs && isSame('value') && isSame('each') && isSame('time');
+}
+
+/** Whether the windows that `earlier` has for a topic go on under this rule. */
+function continues(rule: CompiledRule, earlier: RuleOptions): (topic: string) => boolean {
+  const isAlike = countsAlike(rule.options, earlier);
+  return (topic) => isAlike && sourceFor(rule, topic) !== undefined;
+}
 
 export class RuleWindows {
   private readonly parts: WindowParts;
@@ -35,8 +51,10 @@ export class RuleWindows {
     const { rule } = context;
     const { options } = rule;
     const earlier = this.find(options.name);
-    const isSame = DEFINING.every((key) => earlier?.options[key] === options[key]);
-    earlier?.retire((topic) => !isSame || sourceFor(rule, topic) === undefined);
+    if (earlier !== null) {
+      const goesOn = continues(rule, earlier.options);
+      earlier.retire((topic) => !goesOn(topic));
+    }
     const series = earlier?.series ?? new SeriesTable(this.parts.store.tables, options.name);
     series.define(JSON.stringify(options));
     const runner = new WindowRunner(context, this.parts, series);
@@ -45,10 +63,37 @@ export class RuleWindows {
     return runner;
   }
 
+  /** Gives the windows of renamed rules their new names. Call it after the old rules stop, and before the new start. */
+  passOn(rules: readonly RuleOptions[]): void {
+    for (const name of this.names()) {
+      const runner = rules.some((rule) => rule.name === name) ? null : this.find(name);
+      if (runner === null) continue;
+      const heir = this.heirOf(runner.options, rules, this.names())?.name ?? name;
+      if (heir !== name) runner.series.rename(this.parts.store.tables, heir);
+      this.runners.delete(name);
+      this.runners.set(heir, runner);
+    }
+  }
+
+  /** A warning for each rule whose open windows a change to these rules would send early. */
+  forecast(rules: readonly RuleOptions[]): string[] {
+    const taken = this.names();
+    return [...this.runners].flatMap(([name, { options, series }]) => {
+      const next = rules.find((rule) => rule.name === name) ?? this.heirOf(options, rules, taken);
+      if (next !== undefined) taken.push(next.name);
+      const rule = next === undefined ? [] : this.compiler.compile(next);
+      const goesOn = 'sources' in rule ? continues(rule, options) : (): boolean => false;
+      const { length } = [...series.all()].filter((id) => series.isOpen(id) && !goesOn(topicIn(series.nameOf(id))));
+      const windows = length === 1 ? '1 open window' : `${length} open windows`;
+      return length === 0
+        ? []
+        : `rules.${name}: ${windows} would be sent early; the next result can have the same start`;
+    });
+  }
+
   /** Sends and forgets the windows of all other rules. */
   keepOnly(rules: readonly RuleOptions[]): void {
-    const stored = [...this.parts.store.tables.all.keys()].filter((table) => table.startsWith(WINDOW_TABLE));
-    for (const name of [...this.runners.keys(), ...stored.map((table) => table.slice(WINDOW_TABLE.length))]) {
+    for (const name of this.names()) {
       if (rules.some((rule) => rule.name === name && rule.windowMs > 0)) continue;
       const runner = this.find(name);
       runner?.retire(() => true);
@@ -77,6 +122,17 @@ export class RuleWindows {
   private setStarted(startedMs: number | null): void {
     this.startedMs = startedMs;
     for (const runner of this.runners.values()) runner.setStarted(startedMs);
+  }
+
+  /** The rules that have windows, in memory or in the store. */
+  private names(): string[] {
+    const stored = [...this.parts.store.tables.all.keys()].filter((table) => table.startsWith(WINDOW_TABLE));
+    return [...this.runners.keys(), ...stored.map((table) => table.slice(WINDOW_TABLE.length))];
+  }
+
+  /** @param taken the rules that have windows already */
+  private heirOf(gone: RuleOptions, rules: readonly RuleOptions[], taken: readonly string[]): RuleOptions | undefined {
+    return rules.find((rule) => !taken.includes(rule.name) && countsAlike(rule, gone) && succeeds(rule, gone));
   }
 
   /** The last runner of a rule. After a start, it is made from the store. */
