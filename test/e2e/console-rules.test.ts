@@ -82,5 +82,5 @@ test.skipIf(missing !== null)(`a rule splits, and one watches${missing === null 
   await form.getByRole('button', { name: 'Save anyway' }).click();
   await page.getByText('Rule split changed.').waitFor();
   const saved = gateway.gateway.rules.list().find(({ name }) => name === 'split')?.config;
-  expect([saved?.each, saved?.to, saved?.to_table]).toEqual(['payload', 'value/{key}', undefined]);
+  expect([saved?.each, saved?.to, saved?.to_table]).toEqual(['payload', 'value/{key}', '']);
 });

@@ -297,10 +297,10 @@ describe.skipIf(noPostgres() !== null || !hasOpenssl())('a standby (postgresql, 
     expect(await doctor('FIRST 1 (db2, "WalReceiver")')).toMatch(/ok +database +commits wait for a replica/);
   });
 
-  test.skipIf(!hasCommit('082e5403'))(
-    'loses nothing in a hand-over under load from 082e5403, back and forth (git history)',
+  test.skipIf(!hasCommit('08758f1a'))(
+    'loses nothing in a hand-over under load from 08758f1a, back and forth (git history)',
     async () => {
-      const first = await checkOut('082e5403');
+      const first = await checkOut('08758f1a');
       cleanups.push(first.remove);
       const { violations } = await standbyChaos(program, ['hand-over', 'hand-over', 'hand-over'], {
         lease: '10s',

@@ -49,7 +49,7 @@ export class TestNode {
     const [mqtt, http] = [await freePort(), await freePort()];
     const url = postgresUrl(...wires.map(({ port }) => port));
     const text = `listeners.tcp { bind = "127.0.0.1:${mqtt}" }
-      http_server { ip_addr = "127.0.0.1", port = ${http} }
+      http_server { ip_addr = "127.0.0.1", port = ${http}, auth_type = no_auth }
       persistence { url = "${url}", broker = ${broker}, node = ${name}, lease = ${lease} }
       ${conf?.(name) ?? ''}`;
     const node = new TestNode(name, new KillGateway(program, text), wires, mqtt, http);

@@ -1,22 +1,25 @@
 // Boxes and desks of the last release together with those of today, and the way back that 0.4.0 has stored.
 
-import { afterAll, beforeAll, describe, test } from 'vitest';
+import { beforeAll, describe, test } from 'vitest';
 import { checkOut, hasCommit } from '../upgrade/checkout.ts';
 import { MAIN } from './boxes.ts';
 import { given, hubFor, keptBy, ROLLOUT, running, SLOW, valueAt } from './given.ts';
 
 const [LAST, FIRST] = ['08758f1a', '459f771d'];
-let old: Awaited<ReturnType<typeof checkOut>>;
 
-function use(commit: string): void {
+/** The command of that release, once the tests of the calling suite run. */
+function use(commit: string): { main: string } {
+  const old = { main: '' };
   beforeAll(async () => {
-    old = await checkOut(commit);
+    const { main, remove } = await checkOut(commit);
+    old.main = main;
+    return remove;
   }, SLOW.timeout);
-  afterAll(() => old.remove());
+  return old;
 }
 
 describe.skipIf(!hasCommit(LAST))('the last release (needs the history)', SLOW, () => {
-  use(LAST);
+  const old = use(LAST);
 
   test('at the desk lists and changes a new box, which still protects its devices', async (context) => {
     const { hub, box, expect } = await given(context);
@@ -51,7 +54,7 @@ describe.skipIf(!hasCommit(LAST))('the last release (needs the history)', SLOW, 
 });
 
 describe.skipIf(!hasCommit(FIRST))('0.4.0 (needs the history)', SLOW, () => {
-  use(FIRST);
+  const old = use(FIRST);
 
   test.for([
     ['a kept change', 'set --keep log.level=info'],

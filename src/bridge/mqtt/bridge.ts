@@ -303,7 +303,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     this.queue.releasePublishers();
     await this.drained(deadlineMs, replaced);
     const left = replaced ? 0 : this.sender.length;
-    this.hangUp();
+    this.hangUp(left === 0 && this.isSessionIdle);
     this.sender.close();
     this.absence?.cancel();
     this.setDraining(false);
@@ -376,12 +376,21 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     }
   }
 
+  /**
+   * Whether the session at the remote was not asked for, and holds nothing. Left behind, it would only tie the client
+   * id to today's user name, and a hub would refuse the bridge under another.
+   */
+  private get isSessionIdle(): boolean {
+    const { impliedSession, subscription, transparent } = this.options;
+    return impliedSession === true && subscription.length === 0 && !transparent && this.sender.inflight === 0;
+  }
+
   /** Ends the connection in good order, so that the remote does not publish the will. */
-  private hangUp(): void {
+  private hangUp(endsSession = false): void {
     const { link, connection } = this;
     const down = remoteNotification(this.options, this.clientId, false);
     if (link !== null && down !== null && !this.requests.singly) link.publish(down, this.requests.freeId(), false);
-    connection?.close(GOODBYE_MS);
+    connection?.close(GOODBYE_MS, endsSession);
     this.orphans.detach(false);
     this.line.sizes.ended(false, this.parts.clock.mono());
     this.release();

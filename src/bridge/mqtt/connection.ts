@@ -262,11 +262,15 @@ export class RemoteConnection {
     this.timer = this.parts.clock.every(TICK_MS, () => this.tick());
   }
 
-  /** Sends DISCONNECT and closes; no further events follow. */
-  close(graceMs: number): void {
+  /**
+   * Sends DISCONNECT and closes; no further events follow.
+   * @param endsSession asks the remote to discard the session, which only MQTT 5 can do
+   */
+  close(graceMs: number, endsSession = false): void {
     if (this.state === 'closed') return;
     if (this.state === 'open') {
-      this.send({ type: DISCONNECT, reasonCode: 0, properties: null });
+      const properties = endsSession && this.version === 5 ? { sessionExpiryInterval: 0 } : null;
+      this.send({ type: DISCONNECT, reasonCode: 0, properties });
       this.writer.flush();
     }
     this.finish();

@@ -1,6 +1,7 @@
 // Presets of bridges: alternative defaults for known peers. Explicit settings take precedence. A preset is merged into
 // the block before it is read, so that checks, `check --print` and REST see the effective values.
 // Sources: docs/guides/local-analytics.md (eKuiper, Neuron, NanoMQ's nngproxy); the documents of the remote brokers.
+import { isCompeting } from '../../mqtt/competing.ts';
 import { type BlockNode, type Member, type Node, textNode } from '../text/node.ts';
 import { parseSize } from '../values.ts';
 import type { Key } from './key.ts';
@@ -119,7 +120,6 @@ export function withRemotePreset<T>(key: Key<T>): Key<T> {
 
 /** Seconds; the most that AWS IoT Core and Event Grid grant by default. */
 const SESSION_EXPIRY = '3600';
-const COMPETING = /^\$(?:share|queue|exclusive)\//;
 const WITHOUT_SYS = ['aws-iot', 'azure-event-grid'];
 
 /**
@@ -139,7 +139,7 @@ function withKeptSession(node: BlockNode): BlockNode {
 function competes({ fields }: BlockNode): boolean {
   const rules = fields.get('subscription')?.value;
   const items = rules === undefined ? [] : rules.kind === 'list' ? rules.items : [rules];
-  return items.some((rule) => rule.kind === 'block' && COMPETING.test(textOf(rule, 'remote_topic')));
+  return items.some((rule) => rule.kind === 'block' && isCompeting(textOf(rule, 'remote_topic')));
 }
 
 function remoteFilled(node: BlockNode, name: string): BlockNode {

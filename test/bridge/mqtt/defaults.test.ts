@@ -6,6 +6,7 @@ import { encodePacket } from '../../../src/mqtt/codec/packet.ts';
 import { encodePublish } from '../../../src/mqtt/codec/publish.ts';
 import { PINGREQ, PINGRESP, PUBACK, PUBLISH } from '../../../src/mqtt/packet-type.ts';
 import { NOT_AUTHORIZED } from '../../../src/mqtt/reason.ts';
+import { TestClient } from '../../harness/client.ts';
 import { config } from '../../harness/config-files.ts';
 import { tempFolder } from '../../harness/folders.ts';
 import {
@@ -35,6 +36,21 @@ test.each([
 ])('with a clientid and %s, clean start is %s', (keys, clean, implied) => {
   const [bridge] = config(`bridges.mqtt.up { server = "mqtt-tcp://a:1", clientid = a, ${keys} }`).bridges.mqtt;
   expect([bridge.cleanStart, bridge.impliedSession]).toEqual([clean, implied]);
+});
+
+test.each([
+  ['', false],
+  ['subscription = [{ remote_topic = down, qos = 1 }]', true],
+  ['transparent = true', true],
+  ['clean_start = false', true],
+])('after the stop of a bridge with %j, a session is left at the hub: %s', async (keys, isLeft) => {
+  const hub = await gatewayOf(LISTENER);
+  const edge = await gatewayOf(bridgeConf(hub.port, `clientid = edge, forwards = [${UP}]\n${keys}`));
+  await untilSubscribed(edge.port, hub.port);
+  await edge.stop();
+  const successor = new TestClient(hub.port, { version: 5 });
+  onTestFinished(() => successor.destroy());
+  expect(await successor.connect('edge', null, true)).toMatch(isLeft ? /^0 present/ : /^0 new/);
 });
 
 test.each([

@@ -3,6 +3,7 @@
 import type { ComponentProps } from 'preact';
 import type { ValueOf } from '../../../../config/schema/key.ts';
 import type { MQTT_BRIDGE } from '../../../../config/schema/remote.ts';
+import { isCompeting } from '../../../../mqtt/competing.ts';
 import { type Draft, fieldText, type KeysOf, problemsAt } from '../../lib/block.ts';
 import { t } from '../../lib/words.ts';
 import {
@@ -49,9 +50,9 @@ function durableId(bridge: FormBlock): string | undefined {
 }
 
 /** A bridge keeps its session if it has a client id, or gets one when it is saved. A preset limits its time. */
-function implied({ preset = 'none', clientid, clean_start: isClean }: Draft): Draft {
-  const hasId = fieldText(clientid).trim() !== '' || isClean === false;
-  if (!hasId) return {};
+function implied({ preset = 'none', clientid, clean_start: isClean, subscription = [] }: Draft): Draft {
+  const competes = (subscription as Draft[]).some((rule) => isCompeting(fieldText(rule.remote_topic)));
+  if (isClean !== false && (fieldText(clientid).trim() === '' || (preset === 'none' && competes))) return {};
   return preset === 'none' ? { clean_start: 'false' } : { clean_start: 'false', [EXPIRY]: '3600' };
 }
 
