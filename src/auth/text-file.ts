@@ -3,7 +3,7 @@
 
 import { errorCode, errorText, GatewayError } from '../base/errors.ts';
 import { loadRegularFile } from '../base/system/regular-file.ts';
-import { decodeText, NOT_UTF8, undecodableAt } from '../base/text/user-text.ts';
+import { decodeFile, TextError } from '../base/text/user-text.ts';
 
 /** About 300,000 users with the longest hashes; small enough to read at once. */
 const LARGEST_BYTES = 64 * 1024 * 1024;
@@ -33,12 +33,11 @@ const WHY: ReadonlyMap<string, string> = new Map([
 
 /** Splits a file into lines. Throws AUTH-SOURCE with the line on a NUL, or on invalid UTF-8 outside a comment. */
 export function textFile(path: string, bytes: Buffer, mode: number): TextFile {
-  const lines = decodeText(bytes).split('\n');
-  for (const [i, line] of lines.entries()) {
-    if (undecodableAt(line) >= 0 && !line.startsWith('#')) throw lineError(path, i + 1, NOT_UTF8);
-    if (line.includes('\0')) throw lineError(path, i + 1, 'holds a NUL character');
+  try {
+    return { path, lines: decodeFile(bytes, 'lines').split('\n'), mode };
+  } catch (error) {
+    throw error instanceof TextError ? lineError(path, error.line, error.reason) : error;
   }
-  return { path, lines, mode };
 }
 
 /** Reads a whole file; throws AUTH-SOURCE naming the path (and line) when that is not possible. */

@@ -3,13 +3,14 @@
 // 12-byte salt, which mosquitto 1.6, 2.0 and 2.1 all read. Never prints a password or hash.
 import { type FileHandle, open, realpath, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import { getBOMEncoding } from '@exodus/bytes/encoding-lite.js';
 import type { Command } from 'commander';
 import { DEFAULT_SCRAM_ITERATIONS, METHOD, makeScram } from '../auth/scram/scram.ts';
 import { trim } from '../auth/text-file.ts';
 import { errorCode, GatewayError } from '../base/errors.ts';
 import { replaceFile } from '../base/system/replace-file.ts';
 import { systemErrorText } from '../base/system/system-error.ts';
-import { decodeText, utf16Order } from '../base/text/user-text.ts';
+import { decodeText, HAS_NUL } from '../base/text/user-text.ts';
 import { HASH_FORMATS, type HashFormat, MOST_ITERATIONS, PBKDF2 } from '../formats/hash-formats.ts';
 import { looksHashed, missingPackage, parseHash } from '../formats/password-hash.ts';
 import type { Context, Io } from './command.ts';
@@ -89,7 +90,7 @@ interface Content {
 
 /** A file in UTF-16 or with CR line ends is rewritten as UTF-8 with LF, which mosquitto can read too. */
 function editable(bytes: Buffer): string {
-  const utf8 = utf16Order(bytes) === null ? bytes : Buffer.from(decodeText(bytes));
+  const utf8 = getBOMEncoding(bytes)?.startsWith('utf-16') ? Buffer.from(decodeText(bytes)) : bytes;
   return utf8.toString('latin1').replace(/\r(?!\r?\n)/g, '\n');
 }
 
@@ -110,6 +111,7 @@ async function readContent(options: PasswdOptions): Promise<Content> {
     if (!found.isFile()) throw failed(`${options.file}: not a regular file`);
     if (options.create && !options.force) throw failed(`${options.file}: already exists; --force replaces it`);
     const text = options.create ? '' : editable(await handle.readFile());
+    if (text.includes('\0')) throw failed(`${options.file}: ${HAS_NUL}`);
     const path = await realpath(options.file);
     return { path, text, mode: found.mode & 0o7777, owner: { uid: found.uid, gid: found.gid } };
   } finally {

@@ -62,8 +62,8 @@ export function readForConvert(options: ConvertFrom): ConvertedTree {
   const text = readText(file, cwd);
   const isToml = /\.toml$/i.test(file);
   const form = isToml ? null : foreignForm(text);
-  if (form === 'mosquitto') return fromMosquitto(text, file, cwd, output);
-  if (form === 'keyvalue') return fromKeyValue(text, file, nanomqDefaults);
+  if (form === 'mosquitto') return fromMosquitto(readText(file, cwd, 'lines'), file, cwd, output);
+  if (form === 'keyvalue') return fromKeyValue(readText(file, cwd, 'lines'), file, nanomqDefaults);
   const dropped: Problem[] = [];
   const lookup = (name: string) => {
     const value = Object.hasOwn(env, name) ? env[name] : undefined;
@@ -124,7 +124,7 @@ class ImportedFiles implements Files {
   }
 
   read(file: string): string {
-    const text = readText(file, this.cwd);
+    const text = readText(file, this.cwd, 'lines');
     this.bytesLeft -= text.length;
     const at: Position = { file, line: 1, column: 1 };
     if (this.bytesLeft < 0)

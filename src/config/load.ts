@@ -3,11 +3,11 @@
 // files named by TIDEGATE__..._FILE. Bounds: MAX_FILE_BYTES for the file and all includes; includes must be under the
 // main file's folder.
 
-import { closeSync, openSync, realpathSync } from 'node:fs';
+import { closeSync, existsSync, openSync, realpathSync } from 'node:fs';
 import { dirname, extname, isAbsolute, join, resolve, sep } from 'node:path';
 import { GatewayError } from '../base/errors.ts';
 import { readBounded } from '../base/system/regular-file.ts';
-import { decodeText, hasByteOrderMark, plainLines } from '../base/text/user-text.ts';
+import { decodeFile, plainLines, type Syntax, TextError } from '../base/text/user-text.ts';
 import { buildConfig } from './build/build.ts';
 import type { Config, Loaded, LoadOptions, Tree } from './config.ts';
 import {
@@ -329,7 +329,7 @@ function oneTree(
   const file = nameOf(source);
   const path = resolve(cwd, file);
   const reader = new Reader(path, file, files);
-  const text = typeof source === 'string' ? decodeText(reader.main()) : plainLines(source.text);
+  const text = typeof source === 'string' ? reader.main() : plainLines(source.text);
   const dialect = typeof source === 'string' ? extname(path).toLowerCase().slice(1) : source.dialect;
   if (dialect === 'toml') return parseToml(text, file);
   return resolveTree(parseHocon(text, path, reader, warnings, commas, assembly), env, assembly);
@@ -352,7 +352,7 @@ function wholeTree(
 ): BlockNode {
   const path = resolve(cwd, file);
   const reader = new Reader(path, file, files, snapshot);
-  const text = decodeText(reader.main());
+  const text = reader.main();
   const isToml = extname(path).toLowerCase() === '.toml';
   if (!isToml) refuseForeign(text, file);
   const folder = join(dirname(path), FOLDER);
@@ -375,10 +375,9 @@ function wholeTree(
   return withoutOrphans(resolveTree(root, env, assembly), warnings);
 }
 
-/** Decodes a file within the size limit, but keeps its byte order mark for imports to report. Throws like treeOf(). */
-export function readText(file: string, cwd: string): string {
-  const bytes = new Reader(resolve(cwd, file), file, []).main();
-  return (hasByteOrderMark(bytes) ? '\ufeff' : '') + decodeText(bytes);
+/** Decodes a file within the size limit. Throws like treeOf(). */
+export function readText(file: string, cwd: string, syntax?: Syntax): string {
+  return new Reader(resolve(cwd, file), file, []).main(syntax);
 }
 
 function own(env: Variables, name: string): string | undefined {
@@ -439,10 +438,10 @@ class Reader implements IncludeSource {
     this.files = files;
   }
 
-  main(): Buffer {
+  main(syntax: Syntax = extname(this.path).toLowerCase() === '.toml' ? 'toml' : 'hocon'): string {
     try {
       this.folder = this.real(dirname(this.path));
-      return this.read(this.path);
+      return this.text(this.path, syntax);
     } catch (error) {
       if (error instanceof ConfigError) throw error;
       throw new GatewayError('CFG-READ', `${this.name}: ${fileError(error)}`, error);
@@ -453,7 +452,7 @@ class Reader implements IncludeSource {
     try {
       const real = this.real(path);
       if (!this.isBelow(real)) throw this.outside(at, key);
-      return decodeText(this.read(path));
+      return this.text(path, 'hocon');
     } catch (error) {
       if (error instanceof ConfigError) throw error;
       const code = (error as NodeJS.ErrnoException).code;
@@ -474,6 +473,8 @@ class Reader implements IncludeSource {
 
   /** Text that replaces a file; counts towards the size limit. */
   given(path: string, text: string): string {
+    // The text may come from an edit of the file that cannot be decoded. Then this throws, so that it is not rewritten.
+    if (text.includes('\ufffd') && existsSync(path)) readText(path, '/');
     this.bytesLeft -= Buffer.byteLength(text);
     if (this.bytesLeft < 0) throw tooLarge(path);
     return plainLines(text);
@@ -481,6 +482,15 @@ class Reader implements IncludeSource {
 
   show(path: string): string {
     return path === this.path ? this.name : path;
+  }
+
+  private text(path: string, syntax: Syntax): string {
+    try {
+      return decodeFile(this.read(path), syntax);
+    } catch (error) {
+      if (!(error instanceof TextError)) throw error;
+      throw syntaxError({ file: this.show(path), line: error.line, column: error.column }, error.reason);
+    }
   }
 
   private real(path: string): string {

@@ -1,7 +1,8 @@
 // Reads and writes users, groups and roles in mosquitto's dynamic security JSON format. Errors never include a hash.
 // Sources: files of mosquitto 2.0.11 and 2.1.
 
-import { JsonTextError, parseJsonText } from '../base/text/user-text.ts';
+import { parseJsonText } from '../base/text/json-error.ts';
+import { TextError } from '../base/text/user-text.ts';
 import {
   type Account,
   type AccountRole,
@@ -35,9 +36,9 @@ export class BookError extends Error {
   /** A JSON pointer; "/" for a syntax error. */
   readonly pointer: string;
   /** Where a syntax error is; null for any other error. */
-  readonly syntax: JsonTextError | null;
+  readonly syntax: TextError | null;
 
-  constructor(pointer: string, text: string, syntax: JsonTextError | null = null) {
+  constructor(pointer: string, text: string, syntax: TextError | null = null) {
     super(syntax === null ? `${pointer}: ${text}` : text);
     this.pointer = pointer;
     this.syntax = syntax;
@@ -56,7 +57,7 @@ export function parseBook(text: string): ReadBook {
   try {
     root = parseJsonText(text);
   } catch (error) {
-    throw error instanceof JsonTextError ? new BookError('/', error.message, error) : error;
+    throw error instanceof TextError ? new BookError('/', error.message, error) : error;
   }
   const json = objectOf(root);
   if (json === null) throw new BookError('/', 'an object expected');

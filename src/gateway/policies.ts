@@ -5,7 +5,8 @@ import type { Absentees } from '../auth/auth.ts';
 import { errorText } from '../base/errors.ts';
 import { Metrics } from '../base/metrics.ts';
 import { readRegularFile } from '../base/system/regular-file.ts';
-import { decodeText, parseJsonText } from '../base/text/user-text.ts';
+import { parseJsonText } from '../base/text/json-error.ts';
+import { decodeFile } from '../base/text/user-text.ts';
 import type { SchemaCheck } from '../broker/policy/payload.ts';
 import type { Policies, Quotas } from '../broker/policy/policy.ts';
 import type { Config, Problem, ValidationConfig } from '../config/config.ts';
@@ -78,7 +79,7 @@ async function schemaOf(rule: ValidationConfig): Promise<SchemaCheck | string | 
   const { compileSchema, MAX_SCHEMA_BYTES } = await import('../broker/policy/json-schema.ts');
   if (schemaFile === null) return compileSchema(schema ?? '');
   try {
-    const text = decodeText(readRegularFile(schemaFile, MAX_SCHEMA_BYTES));
+    const text = decodeFile(readRegularFile(schemaFile, MAX_SCHEMA_BYTES), 'json');
     // For the line and column of a syntax error.
     parseJsonText(text);
     return compileSchema(text);

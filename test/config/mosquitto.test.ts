@@ -41,7 +41,7 @@ describe('lines of a mosquitto.conf', () => {
   test('a byte order mark, carriage returns and indented comments change nothing', () => {
     const text = `\ufeff${BASE}  # why\n\t# more\nmax_qos 1\n`.replaceAll('\n', '\r\n');
     expect(of(text).listeners[0].maxQos).toBe(1);
-    expect(told(text)).toMatch(/1:1: line: begins with a byte order mark[\s\S]*2:3: line: is the first of 2 indented/);
+    expect(told(text)).toMatch(/2:3: line: is the first of 2 indented/);
   });
 
   test('trailing words are ignored after a number or flag, but not after a string', () => {

@@ -2,7 +2,7 @@
 
 import { execFileSync } from 'node:child_process';
 import { generateKeyPairSync } from 'node:crypto';
-import { readFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { KeptText } from '../../src/auth/accounts/kept-text.ts';
@@ -11,8 +11,10 @@ import { WRITE } from '../../src/auth/acl/tree.ts';
 import { loadPasswordFile } from '../../src/auth/password-file.ts';
 import { readKey } from '../../src/base/net/tls-files.ts';
 import { passwd } from '../../src/cli/passwd.ts';
+import { loadConfig } from '../../src/config/load.ts';
 import { parseBook } from '../../src/formats/accounts-file.ts';
 import { PBKDF2 } from '../../src/formats/hash-formats.ts';
+import { readIfThere } from '../../src/gateway/manage/kept.ts';
 import { watchedFiles } from '../../src/gateway/optional/watched-files.ts';
 import { readPskFile } from '../../src/transport/tls/psk.ts';
 import { load, problems, warnings } from '../harness/config-files.ts';
@@ -26,6 +28,11 @@ const ANN = { username: 'ann', clientId: 'c', remoteAddress: '' };
 const HASH = `$7$101$${Buffer.alloc(12).toString('base64')}$${Buffer.alloc(64).toString('base64')}`;
 const rule = (topic: string): string =>
   `bridges.nng.pub.p { enable = true, pub_url = "inproc://p"\n forwards = [{ local_topic = ${topic}, remote_topic = a }] }`;
+
+async function removeAnn(file: string): Promise<void> {
+  const off = { create: false, force: false, batch: false, upgrade: false, password: null, iterations: null };
+  await passwd({ ...off, file, user: 'ann', remove: true, hash: PBKDF2 }, fakeIo());
+}
 
 describe.each([...SAVED, WINDOWS_1252])('saved as %s', (_, save) => {
   test('HOCON, its includes and tidegate.d', () => {
@@ -56,8 +63,7 @@ describe.each([...SAVED, WINDOWS_1252])('saved as %s', (_, save) => {
   test('a password file, also after `passwd -D`', async () => {
     const file = fileOf(save(`# Küche: 2\nann:${HASH}\nbob:${HASH}\n`));
     expect([...(await loadPasswordFile(file)).users.keys()]).toEqual(['ann', 'bob']);
-    const off = { create: false, force: false, batch: false, upgrade: false, password: null, iterations: null };
-    await passwd({ ...off, file, user: 'ann', remove: true, hash: PBKDF2 }, fakeIo());
+    await removeAnn(file);
     expect([...(await loadPasswordFile(file)).users.keys()]).toEqual(['bob']);
   });
   test('pre-shared keys and PEM', () => {
@@ -72,6 +78,14 @@ describe.each([...SAVED, WINDOWS_1252])('saved as %s', (_, save) => {
   });
 });
 
+test('`passwd` keeps the bytes of other lines, and leaves UTF-16 without a byte order mark alone', async () => {
+  const others = `# \xb3\xf8\xb7\xbf\r\nJ\xfcrgen:${HASH}\r\n`;
+  const file = fileOf(Buffer.from(`${others}ann:${HASH}\r\n`, 'latin1'));
+  await removeAnn(file);
+  expect(readFileSync(file, 'latin1')).toBe(others);
+  await expect(removeAnn(fileOf(Buffer.from(`ann:${HASH}\n`, 'utf16le')))).rejects.toThrow('without a byte order mark');
+});
+
 test('a server list that is a named pipe is refused instead of waited for', async () => {
   const pipe = `${fileOf(Buffer.alloc(0))}.pipe`;
   execFileSync('mkfifo', [pipe]);
@@ -83,18 +97,36 @@ describe('bytes that are not UTF-8 outside a comment are refused with their line
   test.each([
     ['conf', '\nlog.file = "Küche"', '2:14'],
     ['conf', '\nlog.file = Küche', '2:13'],
-    ['conf', '\nlog.file = """Küche"""', '2:12'],
+    ['conf', '\nlog.file = """Küche"""', '2:16'],
     ['conf', '\nlog.file\u00a0= a', '2:9'],
-    ['toml', '[log]\nfile = "Küche"', '2:8'],
+    ['toml', '[log]\nfile = "Küche"', '2:10'],
     ['toml', '[auth.password]\n"Jürgen" = "x"', '2:'],
   ])('%s %j', (ext, text, place) => {
     expect(problems(save(text), { ext })[0]).toMatch(new RegExp(`^${place}\\d* syntax: not UTF-8 text; save the file`));
   });
   test('mosquitto.conf, key=value, ACL and pre-shared keys', async () => {
-    expect(() => converted(save('listener 1884\nacl_file Küche\n'))).toThrow(/:2:1: syntax: not UTF-8/);
-    expect(() => converted(save('msq_len=7\nlog.file=Küche\n'), 'old.conf')).toThrow(/:2:1: log.file: not UTF-8/);
+    expect(() => converted(save('listener 1884\nacl_file Küche\n'))).toThrow(/:2:11: syntax: not UTF-8/);
+    expect(() => converted(save('msq_len=7\nlog.file=Küche\n'), 'old.conf')).toThrow(/:2:11: syntax: not UTF-8/);
     await expect(loadAclFile(fileOf(save('user ann\ntopic deny Küche\n')))).rejects.toThrow(/:2: not UTF-8/);
-    expect(() => readPskFile(fileOf(save('a:00\nKüche:01\n')))).toThrow(/:2: not UTF-8/);
+    expect(() => readPskFile(fileOf(save('a:00\nKüche:01\n')))).toThrow(/line 2, column 2: not UTF-8/);
+  });
+  test('includes, drop-ins, accounts and server lists', async () => {
+    const bad = save('\nlog.file = "Küche"');
+    expect(problems('include "more.conf"', { files: { 'more.conf': bad } })[0]).toMatch(/2:14 syntax: not UTF-8/);
+    expect(problems('', { files: { 'tidegate.d/a.conf': bad } })[0]).toMatch(/2:14 syntax: not UTF-8/);
+    const json = fileOf(save('{\n"clients": [{ "username": "Jürgen" }] }'));
+    await expect(new KeptText(json).read()).rejects.toThrow('line 2, column 29: not UTF-8');
+    await expect(watchedFiles.read(json, 1000)).rejects.toThrow('line 2, column 29: not UTF-8');
+  });
+  test('an edit of the kept changes, which the next change would write back', async () => {
+    const cwd = tempFolder({ 'a.conf': '', 'tidegate.d/50-console.conf': save('log.file = "Küche"') });
+    const file = path.join(cwd, 'tidegate.d/50-console.conf');
+    const kept = (await readIfThere(file)) ?? '';
+    const loadKept = () => loadConfig({ file: 'a.conf', cwd, env: {}, kept });
+    expect(loadKept).toThrow('50-console.conf:1:14: syntax: not UTF-8');
+    // The gateway itself stores U+FFFD if a user has sent it.
+    writeFileSync(file, kept);
+    expect(loadKept).not.toThrow();
   });
 });
 

@@ -226,7 +226,7 @@ describe('type rep', () => {
   test.each([
     ['\0', 'the request is neither a topic nor a JSON object'],
     ['{"topic":1}', 'topic, a text, is required'],
-    ['{broken', 'not valid JSON at column 2: unexpected character b'],
+    ['{broken', 'not valid JSON at column 2: invalid symbol'],
     ['{"topic":"a/#/b"}', 'topic is not a topic filter'],
     ['{"topic":"state/a","payload":"","qos":3}', 'qos must be 0, 1 or 2, retain true or false'],
   ])('%j is answered with an error description', async (body, error) => {

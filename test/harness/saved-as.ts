@@ -10,7 +10,6 @@ export const SAVED: readonly (readonly [name: string, save: (text: string) => Bu
   ['CR CR LF', (text) => Buffer.from(crlf(crlf(text)))],
   ['UTF-8 with a byte order mark', (text) => Buffer.from(`\ufeff${crlf(text)}`)],
   ['UTF-16 as PowerShell writes it', (text) => Buffer.from(`\ufeff${crlf(text)}`, 'utf16le')],
-  ['UTF-16 without a mark', (text) => Buffer.from(text, 'utf16le')],
   ['UTF-16 big-endian', (text) => Buffer.from(`\ufeff${text}`, 'utf16le').swap16()],
 ];
 

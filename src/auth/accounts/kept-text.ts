@@ -6,7 +6,7 @@ import path from 'node:path';
 import { errorCode } from '../../base/errors.ts';
 import { loadRegularFile } from '../../base/system/regular-file.ts';
 import { replaceFile } from '../../base/system/replace-file.ts';
-import { decodeText } from '../../base/text/user-text.ts';
+import { decodeFile } from '../../base/text/user-text.ts';
 
 /** Enough for 50,000 users with their roles. */
 const LARGEST_BYTES = 64 * 1024 * 1024;
@@ -29,11 +29,11 @@ export class KeptText {
     this.path = file;
   }
 
-  /** Throws on file system errors, and if the file is not a regular file or is too large. */
+  /** Throws on file system errors, and if the file is not a regular file, is too large or cannot be decoded. */
   async read(): Promise<ReadText> {
     try {
       const { bytes, stats } = await loadRegularFile(this.path, LARGEST_BYTES);
-      return { text: decodeText(bytes), mode: stats.mode & 0o7777, mark: markOf(stats) };
+      return { text: decodeFile(bytes, 'json'), mode: stats.mode & 0o7777, mark: markOf(stats) };
     } catch (error) {
       if (errorCode(error) === 'ENOENT') return NONE;
       throw error;

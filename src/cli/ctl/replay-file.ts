@@ -4,9 +4,9 @@ import { createReadStream } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { GatewayError } from '../../base/errors.ts';
 import { systemErrorText } from '../../base/system/system-error.ts';
-import { NOT_UTF8, utf16Order } from '../../base/text/user-text.ts';
 import { writeProperties } from '../../mqtt/message-json.ts';
 import { isTopicFilter, isTopicName, matches } from '../../mqtt/topic.ts';
+import { decodeLines } from '../user-lines.ts';
 import { readReplayLine } from './replay-line.ts';
 import { say, type Work } from './work.ts';
 
@@ -112,23 +112,10 @@ async function* messagesOf({ io }: Work, replay: FileReplay): AsyncIterable<DueM
   }
 }
 
-/** The lines of a text in UTF-8, or in UTF-16 as Windows PowerShell writes it. */
 async function* linesOf(file: string, chunks: AsyncIterable<Buffer | string>): AsyncIterable<string> {
-  let decoder: InstanceType<typeof TextDecoder> | null = null;
-  let rest = '';
   try {
-    for await (const chunk of chunks) {
-      const bytes = Buffer.from(chunk);
-      const order = decoder === null ? utf16Order(bytes.subarray(0, 4)) : null;
-      decoder ??= new TextDecoder(order === null ? 'utf-8' : `utf-16${order}`, { fatal: true });
-      const lines = decoder.decode(bytes, { stream: true }).split('\n');
-      lines[0] = rest + lines[0];
-      rest = lines.pop() ?? '';
-      yield* lines;
-    }
-    yield rest + (decoder?.decode() ?? '');
+    yield* decodeLines(chunks);
   } catch (error) {
-    const problem = error instanceof TypeError ? NOT_UTF8 : systemErrorText(error);
-    throw new GatewayError('CLI-FAILED', `${file}: ${problem}`, error);
+    throw new GatewayError('CLI-FAILED', `${file}: ${systemErrorText(error)}`, error);
   }
 }

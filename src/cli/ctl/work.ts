@@ -11,7 +11,8 @@ import type { ApiCall, InputOf } from '../../admin/client.ts';
 import { errorText, GatewayError } from '../../base/errors.ts';
 import { systemErrorText } from '../../base/system/system-error.ts';
 import { escapeControls } from '../../base/text/json.ts';
-import { decodeText, parseJsonText } from '../../base/text/user-text.ts';
+import { parseJsonText } from '../../base/text/json-error.ts';
+import { decodeFile } from '../../base/text/user-text.ts';
 import { formatDuration } from '../../config/values.ts';
 import type { Io } from '../command.ts';
 import type { CtlClient } from './client.ts';
@@ -92,14 +93,14 @@ export async function printExport({ io, client }: Work, response: IncomingMessag
 
 /** Reads a JSON document from a file, or from standard input for "-". The gateway checks that it is a `Document`. */
 export async function documentOf<Document = JsonObject>(file: string, io: Io): Promise<NoInfer<Document>> {
-  let text: string;
+  let bytes: Buffer;
   try {
-    text = decodeText(file === '-' ? await buffer(io.stdin) : await readFile(file));
+    bytes = file === '-' ? await buffer(io.stdin) : await readFile(file);
   } catch (error) {
     throw new GatewayError('CLI-FAILED', `${file}: ${systemErrorText(error)}`, error);
   }
   try {
-    return parseJsonText(text) as Document;
+    return parseJsonText(decodeFile(bytes, 'json')) as Document;
   } catch (error) {
     throw new GatewayError('CLI-FAILED', `${file} is not JSON: ${errorText(error)}`, error);
   }

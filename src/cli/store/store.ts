@@ -15,7 +15,6 @@ import { isPostgresUrl } from '../../base/net/postgres-url.ts';
 import { maskUrl } from '../../base/net/url.ts';
 import { systemErrorText } from '../../base/system/system-error.ts';
 import { withNoun } from '../../base/text/plural.ts';
-import { NOT_UTF8, undecodableAt } from '../../base/text/user-text.ts';
 import { Hold } from '../../mqtt/message.ts';
 import { PageDecoder } from '../../store/format/block.ts';
 import type { Noted } from '../../store/journal/time.ts';
@@ -29,10 +28,10 @@ import { sqliteJournal } from '../../store/sqlite/sqlite.ts';
 import type { Journal, StoredMessage } from '../../store/store.ts';
 import type { Context } from '../command.ts';
 import { cannotRead } from '../usage.ts';
+import { decodeLines } from '../user-lines.ts';
 import { finishImport, type ImportState, linesOf, type StoreDump, tellLine } from './lines.ts';
 import { MAGIC, readMosquittoDb } from './mosquitto-db.ts';
 import type { PostgresPlace } from './postgres.ts';
-import { decodeLines } from './user-lines.ts';
 
 /** Lines, or their bytes, imported before waiting for a commit. */
 const IMPORT_STEP = 1000;
@@ -273,7 +272,6 @@ async function importInto(
       count++;
       if (line.trim() === '') continue;
       try {
-        if (undecodableAt(line) >= 0) throw new Error(NOT_UTF8);
         tellLine(journal, line, state);
       } catch (error) {
         throw new GatewayError('CLI-FAILED', `line ${count}: ${errorText(error)}`, error);

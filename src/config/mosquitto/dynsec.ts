@@ -2,7 +2,6 @@
 // guards all listeners. Refuses a file that this gateway would not start with. Sources: the plugin's documentation;
 // observed behaviour of mosquitto 2.0.11 with the plugin.
 
-import { plainLines } from '../../base/text/user-text.ts';
 import { BookError, bookText, parseBook, type ReadBook } from '../../formats/accounts-file.ts';
 import type { Position } from '../problem.ts';
 import type { Report } from '../report.ts';
@@ -42,7 +41,7 @@ export function importDynsec(plugin: PluginDraft, root: BlockNode, report: Repor
   const place: Position = { file: from.value, line: 1, column: 1 };
   let found: ReadBook;
   try {
-    found = parseBook(plainLines(parts.read(from.value)));
+    found = parseBook(parts.read(from.value));
   } catch (error) {
     if (!(error instanceof BookError)) throw error;
     const { syntax } = error;

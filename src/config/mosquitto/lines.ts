@@ -1,7 +1,6 @@
 // The grammar of mosquitto.conf: splits a text into key-value lines and notes oddities. Pure. mosquitto splits only at
 // spaces and recognises a comment only by the first byte; unambiguous input that it refuses (a tab, an indented
-// comment, a byte order mark) is accepted and reported. Sources: mosquitto.conf(5), observed behaviour of mosquitto
-// 2.0.11.
+// comment) is accepted and reported. Sources: mosquitto.conf(5), observed behaviour of mosquitto 2.0.11.
 
 import { asItLooks, betweenQuotes, oddCharacter } from '../../base/text/user-text.ts';
 import type { Position } from '../problem.ts';
@@ -34,11 +33,8 @@ export function linesOf(text: string, file: string): { lines: Line[]; odd: Oddit
   const rows = text.split('\n');
   let comments = 0;
   let firstComment: Position | null = null;
-  for (const [i, raw] of rows.entries()) {
+  for (const [i, written] of rows.entries()) {
     const at = { file, line: i + 1, column: 1 };
-    const marked = i === 0 && raw.startsWith('\ufeff');
-    if (marked) odd.push({ at, message: 'begins with a byte order mark, which mosquitto rejects; left out' });
-    const written = marked ? raw.slice(1) : raw;
     const row = asItLooks(written);
     if (row.startsWith('#')) continue;
     const found = SETTING.exec(row);
@@ -49,7 +45,7 @@ export function linesOf(text: string, file: string): { lines: Line[]; odd: Oddit
       firstComment ??= { ...at, column: indent.length + 1 };
       continue;
     }
-    const column = (marked ? 1 : 0) + indent.length + 1;
+    const column = indent.length + 1;
     const isLiteral = CREDENTIALS.test(key) && written.startsWith(`${indent}${key}${gap}`);
     const value = (isLiteral ? written.slice(row.length - rest.length) : rest).replace(/[ \t]+$/, '');
     lines.push({ at: { ...at, column }, key, value });

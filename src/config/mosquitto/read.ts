@@ -2,7 +2,6 @@
 // that have no counterpart. Called by mosquitto.ts. As in mosquitto, each file starts with no current listener or
 // bridge. Sources: mosquitto.conf(5), observed behaviour of mosquitto 2.0.11.
 import { join } from 'node:path';
-import { NOT_UTF8, undecodableAt } from '../../base/text/user-text.ts';
 import type { Report } from '../report.ts';
 import { nearest } from '../values.ts';
 import {
@@ -69,8 +68,7 @@ class FileReader {
 
   private take(line: Line): void {
     const option = optionNamed(line.key);
-    if (undecodableAt(line.key + line.value) >= 0) this.report.invalid(line.at, 'syntax', NOT_UTF8);
-    else if (option === undefined) this.unknown(line);
+    if (option === undefined) this.unknown(line);
     else if (this.isValid(option, line)) this.put(option, line);
   }
 

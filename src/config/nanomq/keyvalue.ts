@@ -2,14 +2,7 @@
 // a tree in the current format, which nanomq.ts then adapts. Sources: NanoMQ's documentation of 0.13.
 import { parseBrokerUrl } from '../../base/net/broker-url.ts';
 import { isLoopback } from '../../base/net/networks.ts';
-import {
-  asItLooks,
-  betweenQuotes,
-  NOT_UTF8,
-  oddCharacter,
-  plainLines,
-  undecodableAt,
-} from '../../base/text/user-text.ts';
+import { asItLooks, betweenQuotes, oddCharacter, plainLines } from '../../base/text/user-text.ts';
 import type { Position } from '../problem.ts';
 import type { Report } from '../report.ts';
 import { append, child, listOf, type NodeValue, put } from '../text/grow.ts';
@@ -46,8 +39,7 @@ export function readKeyValue(text: string, file: string, report: Report): BlockN
     // Passwords are kept to the letter.
     const value = key.endsWith('password') ? (SETTING.exec(written) ?? found)[2] : found[2];
     const odd = oddCharacter(written);
-    if (undecodableAt(row) >= 0) report.invalid(at, key, NOT_UTF8);
-    else if (odd !== null && oddCharacter(value) === null) report.change(at, key, `has ${odd}; read as it looks`);
+    if (odd !== null && oddCharacter(value) === null) report.change(at, key, `has ${odd}; read as it looks`);
     else if (betweenQuotes(value) !== null && !key.endsWith('.sql'))
       report.change(at, key, 'the quotes are part of the value, as in NanoMQ');
     else if (/ #\s/.test(value) && !key.endsWith('.sql'))

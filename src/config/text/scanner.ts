@@ -2,7 +2,6 @@
 // Lines and columns count from 1, columns in UTF-16 units as in editors. Source: HOCON.md, "Comments", "Whitespace",
 // "Multi-line strings"; RFC 8259 section 7 for escapes.
 
-import { NOT_UTF8, undecodableAt } from '../../base/text/user-text.ts';
 import { type Position, syntaxError } from '../problem.ts';
 
 const BLANKS = /[^\S\n]+/y;
@@ -58,15 +57,6 @@ export class Scanner {
     return pattern.test(this.text);
   }
 
-  /** Like match(), for a part of a key or value: only comments may hold bytes that are not UTF-8. */
-  private matchText(pattern: RegExp): string {
-    const found = this.match(pattern);
-    const undecodable = undecodableAt(found);
-    if (undecodable < 0) return found;
-    this.pos -= found.length - undecodable;
-    return this.fail(NOT_UTF8);
-  }
-
   atComment(): boolean {
     return this.peek() === '#' || (this.peek() === '/' && this.text[this.pos + 1] === '/');
   }
@@ -75,7 +65,7 @@ export class Scanner {
   matchRun(): string {
     const from = this.pos;
     for (;;) {
-      this.matchText(RUN);
+      this.match(RUN);
       if (this.peek() !== '/' || this.atComment()) return this.text.slice(from, this.pos);
       this.pos++;
     }
@@ -130,7 +120,7 @@ export class Scanner {
   }
 
   fail(message: string): never {
-    this.failAt(this.here(), undecodableAt(this.peek()) < 0 ? message : NOT_UTF8);
+    this.failAt(this.here(), message);
   }
 
   failAt(at: Position, message: string): never {
@@ -144,7 +134,7 @@ export class Scanner {
     let value = '';
     for (;;) {
       const from = this.pos;
-      const plain = this.matchText(STRING_PLAIN);
+      const plain = this.match(STRING_PLAIN);
       const control = plain.search(CONTROL);
       if (control >= 0) {
         this.pos = from + control;
@@ -182,7 +172,6 @@ export class Scanner {
     if (end < 0) this.failAt(at, 'this string has no closing """');
     while (this.text[end + 3] === '"') end++;
     const value = this.text.slice(from, end);
-    if (undecodableAt(value) >= 0) this.failAt(at, NOT_UTF8);
     for (let i = value.indexOf('\n'); i >= 0; i = value.indexOf('\n', i + 1)) this.newLine(from + i + 1);
     this.pos = end + 3;
     return value;

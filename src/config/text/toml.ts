@@ -4,7 +4,7 @@
 // write the table [constructor] into Object itself. Sources: the package's error has 0-based `line` and `col`; `col`
 // can be up to two past the end of the line.
 import { createRequire } from 'node:module';
-import { NOT_UTF8, plainLines, undecodableAt } from '../../base/text/user-text.ts';
+import { plainLines } from '../../base/text/user-text.ts';
 import { ConfigError, type Position, syntaxError } from '../problem.ts';
 import { Assembly } from './assembly.ts';
 import { type BlockNode, FORBIDDEN_KEY, MAX_DEPTH, MAX_KEY, type Member, type Node } from './node.ts';
@@ -90,7 +90,6 @@ function convert(value: unknown, spot: Spot, depth: number): Node {
     return { kind: 'scalar', value, text: String(value), quoted: false, at };
   }
   const text = String(value);
-  if (undecodableAt(text) >= 0) throw syntaxError(at, NOT_UTF8);
   if (/\p{Surrogate}/u.test(text)) {
     throw syntaxError(at, 'this string contains half of a surrogate pair');
   }
@@ -108,7 +107,6 @@ function table(value: object, spot: Spot, depth: number): BlockNode {
     const inner = Object.getOwnPropertyDescriptor(value, isInherited(name) ? MARK + name : name)?.value;
     if (inner === undefined) continue;
     const place = spot.keys.get(name) ?? nowhere(spot.at);
-    if (undecodableAt(name) >= 0) throw syntaxError(place.at, NOT_UTF8);
     // Permissions are read as octal digits, so the number 0o660 would become the mode 432.
     const meant = place.isOctal && name.endsWith('mode') ? inner.toString(8).padStart(4, '0') : inner;
     fields.set(name, { at: place.at, value: convert(meant, place, depth + 1) });

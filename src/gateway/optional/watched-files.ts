@@ -3,7 +3,8 @@
 
 import { stat } from 'node:fs/promises';
 import { loadRegularFile } from '../../base/system/regular-file.ts';
-import { decodeText, parseJsonText } from '../../base/text/user-text.ts';
+import { parseJsonText } from '../../base/text/json-error.ts';
+import { decodeFile } from '../../base/text/user-text.ts';
 import type { Node } from '../../config/text/node.ts';
 import { parseToml } from '../../config/text/toml.ts';
 import type { WatchedFiles } from '../../proxy/proxy.ts';
@@ -13,7 +14,8 @@ export const watchedFiles: WatchedFiles = {
     const { mtimeNs, ctimeNs, size, ino } = await stat(path, { bigint: true });
     return `${ino}:${size}:${mtimeNs}:${ctimeNs}`;
   },
-  read: async (path, maxBytes) => decodeText((await loadRegularFile(path, maxBytes)).bytes),
+  // The strings of JSON are strings of TOML too.
+  read: async (path, maxBytes) => decodeFile((await loadRegularFile(path, maxBytes)).bytes, 'toml'),
   parse: (text, dialect) => (dialect === 'json' ? parseJsonText(text) : plain(parseToml(text, 'file'))),
 };
 

@@ -5,7 +5,7 @@ import { constants } from 'node:crypto';
 import { errorText, GatewayError } from '../../base/errors.ts';
 import { pskBytes } from '../../base/net/ciphers.ts';
 import { readRegularFile } from '../../base/system/regular-file.ts';
-import { decodeText, NOT_UTF8, undecodableAt } from '../../base/text/user-text.ts';
+import { decodeFile } from '../../base/text/user-text.ts';
 
 /** Satisfies RFC 4279 section 5.3; OpenSSL accepts nothing longer. */
 const LONGEST_IDENTITY_BYTES = 128;
@@ -17,7 +17,7 @@ export const PSK_OPTIONS = constants.SSL_OP_NO_TICKET;
 export function readPskFile(file: string): ReadonlyMap<string, Buffer> {
   let text: string;
   try {
-    text = decodeText(readRegularFile(file));
+    text = decodeFile(readRegularFile(file), 'lines');
   } catch (error) {
     throw new GatewayError('TRANSPORT-TLS', `${file}: ${errorText(error)}`, error);
   }
@@ -25,7 +25,6 @@ export function readPskFile(file: string): ReadonlyMap<string, Buffer> {
   for (const [i, written] of text.split('\n').entries()) {
     const line = written.trim();
     if (line === '' || line.startsWith('#')) continue;
-    if (undecodableAt(line) >= 0) throw new GatewayError('TRANSPORT-TLS', `${file}:${i + 1}: ${NOT_UTF8}`);
     // Split at the last colon: a key contains none.
     const at = line.lastIndexOf(':');
     const identity = at < 0 ? '' : line.slice(0, at).trim();

@@ -91,7 +91,7 @@ test.each(SAVED)('import reads an export that was saved as %s, however it is cut
 
 test('import refuses a line that is not UTF-8', async () => {
   const input = Readable.from([Buffer.from('\n{"type":"retained","topic":"Küche"}\n', 'latin1')]);
-  await expect(importStore(storePath(), input, false)).rejects.toThrow('line 2: not UTF-8 text');
+  await expect(importStore(storePath(), input, false)).rejects.toThrow('not UTF-8 text');
 });
 
 test('a store created before the clock was set keeps its remaining times through export and import', async () => {
