@@ -20,7 +20,7 @@ export const CHAPTERS: readonly Chapter[] = [
   {
     title: 'Guides: connect',
     pages: [
-      ...within('guides', 'whole-site analytics typescript local-workers requests local-analytics cameras'),
+      ...within('guides', 'whole-site analytics typescript local-workers requests ekuiper-neuron cameras'),
       ...within('guides', 'central-broker metered-lines cloud webhooks proxy proxy-topics rest-api embedding'),
     ],
   },
@@ -33,15 +33,12 @@ export const CHAPTERS: readonly Chapter[] = [
     title: 'Guides: operate',
     pages: within(
       'guides',
-      'console monitoring tracing changes sites backup failing-disk standby upgrade updaters troubleshooting message-path',
+      'console monitoring tracing changes sites backup standby upgrade updaters troubleshooting message-path',
     ),
   },
   {
     title: 'Concepts',
-    pages: within(
-      'concepts',
-      'promises durability queues store nng-bridges mqtt-bridges outbound authentication rights limits broker-engines',
-    ),
+    pages: within('concepts', 'promises store queues nng-bridges mqtt-bridges outbound rights limits broker-engines'),
   },
   {
     title: 'Reference',

@@ -1,4 +1,4 @@
-// The recipes of docs/guides/local-analytics.md and etc/examples, verbatim except for their addresses: eKuiper's and
+// The recipes of docs/guides/ekuiper-neuron.md and etc/examples, verbatim except for their addresses: eKuiper's and
 // Neuron's side is played by libnng.
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -11,7 +11,7 @@ import { tempFolder } from '../harness/folders.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
 import { NngPeers } from '../harness/nng-peer.ts';
 
-const page = ['local-analytics', 'requests']
+const page = ['ekuiper-neuron', 'requests']
   .map((name) => readFileSync(new URL(`../../docs/guides/${name}.md`, import.meta.url), 'utf8'))
   .join('\n');
 const block = (language: string, nth = 0): string =>

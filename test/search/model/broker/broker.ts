@@ -27,15 +27,15 @@ export function follow(model: Model, entry: Entry): void {
   else if (entry.is === 'started') restart(model);
   else if (entry.is === 'stopping') {
     model.state = 'stopping';
-    // A stop first waits for clients that are behind (durability.md). Wills and sessions age from the end of that wait,
+    // A stop first waits for clients that are behind (store.md). Wills and sessions age from the end of that wait,
     // when their connections close (3.1.2-8, 3.1.2-23).
     advance(model, model.future()[0].atMs);
     excuseUndeliverable(model);
-    for (const link of model.links.values()) close(model, link, [0x8b], 'durability.md');
+    for (const link of model.links.values()) close(model, link, [0x8b], 'store.md');
   } else if (entry.is === 'reloaded') {
     model.access = entry.access;
     for (const link of model.links.values()) {
-      if (link.session && !isWelcome(model, link.session.owner)) close(model, link, [0x87], 'authentication.md');
+      if (link.session && !isWelcome(model, link.session.owner)) close(model, link, [0x87], 'users.md');
     }
   }
   if (entry.is === 'killed') {

@@ -1,5 +1,5 @@
 // Sessions and wills in the model: CONNECT, the end of a connection, expiry, and what a restart keeps.
-// Sources: MQTT 5.0, 3.1 and 3.14; docs/concepts/durability.md; "Session owner" in docs/concepts/rights.md.
+// Sources: MQTT 5.0, 3.1 and 3.14; docs/concepts/store.md; "Session owner" in docs/concepts/rights.md.
 import type { IConnectPacket, IDisconnectPacket } from 'mqtt-packet';
 import { PASSWORD } from '../script.ts';
 import { account, isWelcome, may } from './rights.ts';
@@ -22,7 +22,7 @@ export function expiryMs(model: Model, packet: IConnectPacket): number {
 function refusal(model: Model, who: Identity, packet: IConnectPacket): [number, number, string] | null {
   const old = model.sessions.get(who.clientId);
   const stored = old !== undefined && old.expiryMs > 0;
-  if (!isWelcome(model, who) || String(packet.password ?? PASSWORD) !== PASSWORD) return [0x87, 5, 'authentication.md'];
+  if (!isWelcome(model, who) || String(packet.password ?? PASSWORD) !== PASSWORD) return [0x87, 5, 'users.md'];
   if (stored && !model.anyOwner && account(old.owner) !== account(who)) return [0x85, 2, 'rights.md'];
   const tooMany = old === undefined && model.sessions.size >= (model.limits.max_sessions ?? Infinity);
   const noRoom = model.disk === 'full' && expiryMs(model, packet) > 0 && (!stored || packet.clean);
@@ -102,7 +102,7 @@ function leave(model: Model, session: Session): void {
   session.endsMs = model.nowMs + session.expiryMs;
 }
 
-/** A device that returns after a crash is known by its client id or its will. Source: durability.md. */
+/** A device that returns after a crash is known by its client id or its will. Source: store.md. */
 function settleOrphan(model: Model, arrived: Session): void {
   const keyOf = ({ will }: Session): string | undefined => {
     const message = will?.at(0);

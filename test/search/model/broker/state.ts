@@ -57,7 +57,7 @@ export interface Copy {
   /** A retained message that has passed live ones in the queue. It may be sent again behind them [exception 15]. */
   passedQueue?: boolean;
   /**
-   * It has passed QoS 2 messages that waited for the disk (failing-disk.md), since order holds only within a QoS
+   * It has passed QoS 2 messages that waited for the disk (store.md), since order holds only within a QoS
    * (4.6.0-5). They follow when it is acknowledged.
    */
   passedQos2?: boolean;
