@@ -245,6 +245,20 @@ describe.skipIf(missing !== null)(`history in the console${missing === null ? ''
     await picture(page, 'topic-value');
   });
 
+  test.each([
+    ['CBOR', 'a3011bffffffffffffffff6162420102617ac101', '"z": 1(1)'],
+    ['MessagePack', '8301cfffffffffffffffffa162c4020102a17ad6ff00000001', '"z": "1970-01-01T00:00:01.000000000Z"'],
+  ])('%s is shown with its big integers, bytes and keys', async (name, hex, last) => {
+    const page = await console('Topics');
+    await client.publishAsync(`packed/${name}`, Buffer.from(hex, 'hex'), { qos: 1 });
+    await page.getByRole('searchbox').fill(`packed/${name}`);
+    await page.getByRole('button', { name: new RegExp(`^${name} `) }).click();
+    await page.getByRole('group', { name: 'Show payload as' }).first().getByRole('button', { name }).click();
+    await page.getByText(`{ "1": 18446744073709551615, "b": "0x0102", ${last} }`).waitFor();
+    expect(await faults(page)).toEqual([]);
+    await picture(page, `topic-${name}`);
+  });
+
   test('a message is published with all properties from a template that the browser keeps', async () => {
     const page = await console('Messages');
     await page.getByLabel('Topic', { exact: true }).fill('tpl/1');

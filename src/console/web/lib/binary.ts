@@ -1,11 +1,11 @@
 // Payloads that are CBOR or MessagePack, in the notation of JSON. Loaded only when somebody asks for it. What is
-// not of the format, or goes on behind its value, gives null. The text is written while the bytes are read, because
+// not of the format, or goes on behind its value, gives null. The text is written item by item, because
 // both formats allow what JavaScript's values cannot hold, such as a key that occurs twice. O(n), without recursion.
 import { layOutJson } from '../../../base/text/json-layout.ts';
 import { VIEW_CHARACTERS } from './bytes.ts';
-import { nextCbor } from './cbor.ts';
-import { nextMessagePack } from './message-pack.ts';
-import { type Container, END, type PackedItem, PackedReader } from './packed-reader.ts';
+import { cborItems } from './cbor.ts';
+import { messagePackItems } from './message-pack.ts';
+import { type Container, END, type PackedItem } from './packed-item.ts';
 
 export type Packing = 'cbor' | 'msgpack';
 
@@ -19,18 +19,15 @@ interface Level {
 }
 
 export function unpacked(bytes: Uint8Array, packing: Packing): string | null {
-  const reader = new PackedReader(bytes);
   try {
-    const text = written(() => (packing === 'cbor' ? nextCbor : nextMessagePack)(reader));
-    return reader.isAtEnd ? layOutJson(text, 2, VIEW_CHARACTERS) : null;
-  } catch (error) {
-    if (error instanceof RangeError) return null;
-    throw error;
+    return layOutJson(written(packing === 'cbor' ? cborItems(bytes) : messagePackItems(bytes)), 2, VIEW_CHARACTERS);
+  } catch {
+    return null;
   }
 }
 
-/** Reads one value. Throws RangeError if it is malformed. */
-function written(next: () => PackedItem): string {
+/** Throws unless the items make exactly one value. */
+function written(items: Iterator<PackedItem, void>): string {
   const levels: Level[] = [];
   let text = '';
   const write = (piece: string): void => {
@@ -41,7 +38,8 @@ function written(next: () => PackedItem): string {
     write(levels.length === DEEPEST ? '' : container.closing);
   };
   do {
-    const item = next();
+    const { done, value: item } = items.next();
+    if (done) throw new RangeError('the payload ends early');
     const level = levels.at(-1);
     const isKey = level?.container.closing === '}' && level.read % 2 === 0;
     if (item === END) {
@@ -59,5 +57,6 @@ function written(next: () => PackedItem): string {
     }
     for (let last = levels.at(-1); last && last.read === last.container.items; last = levels.at(-1)) close();
   } while (levels.length > 0);
+  if (!items.next().done) throw new RangeError('the payload goes on');
   return text;
 }

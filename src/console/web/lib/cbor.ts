@@ -1,60 +1,48 @@
-// Reads the next item of CBOR, for binary.ts. A tag and an unassigned simple value are written in the diagnostic
+// The items of a CBOR payload, for binary.ts. A tag and an unassigned simple value are written in the diagnostic
 // notation, as 1(1363896240) and simple(16). Source: RFC 8949, sections 3 and 8.
-//
-//   first byte   3 bits: the major type     5 bits: 0-23 the argument, 24-27 it follows in 1-8 bytes, 31 no length
-import { END, listOf, mapOf, type PackedItem, type PackedReader, quotedBytes, quotedText } from './packed-reader.ts';
+import { type Token, Tokenizer, Type } from 'cborg';
+import { END, listOf, mapOf, type PackedItem, scalarText } from './packed-item.ts';
 
-const [UNSIGNED, NEGATIVE, BYTES, TEXT, ARRAY, MAP, TAG] = [0, 1, 2, 3, 4, 5, 6];
-const INDEFINITE = 31;
-const BREAK = 0xff;
-/** The simple values 20 to 23. */
-const NAMES = ['false', 'true', 'null', 'undefined'];
+const OPTIONS = { allowBigInt: true };
+/** First bytes that cborg refuses though they are well-formed: strings in chunks, and unassigned simple values. */
+const [CHUNKED_BYTES, CHUNKED_TEXT, SIMPLE_0, SIMPLE_19, SIMPLE_FOLLOWS] = [0x5f, 0x7f, 0xe0, 0xf3, 0xf8];
+const LEAST_FOLLOWING_SIMPLE = 32;
 
-/** Throws RangeError if the item is not well-formed. */
-export function nextCbor(reader: PackedReader): PackedItem {
-  const first = reader.byte();
-  const [major, info] = [first >> 5, first & 0x1f];
-  const length = (): number => (info === INDEFINITE ? Number.POSITIVE_INFINITY : Number(argument(reader, info)));
-  switch (major) {
-    case UNSIGNED:
-      return String(argument(reader, info));
-    case NEGATIVE:
-      return String(-1n - argument(reader, info));
-    case BYTES:
-      return quotedBytes(chunks(reader, major, info));
-    case TEXT:
-      return quotedText(chunks(reader, major, info));
-    case ARRAY:
-      return listOf(length());
-    case MAP:
-      return mapOf(length());
-    case TAG:
-      return { opening: `${argument(reader, info)}(`, closing: ')', items: 1 };
-    default:
-      return first === BREAK ? END : simpleOrFloat(reader, info);
+/** Throws at an item that is not well-formed. */
+export function* cborItems(bytes: Uint8Array): Generator<PackedItem> {
+  for (let rest = bytes; rest.length > 0; ) {
+    const [item, length] = firstItem(rest);
+    yield item;
+    rest = rest.subarray(length);
   }
 }
 
-function argument(reader: PackedReader, info: number): bigint {
-  if (info > 27) throw new RangeError('no such argument');
-  return info < 24 ? BigInt(info) : reader.unsigned(2 ** (info - 24));
+function firstItem(bytes: Uint8Array): [item: PackedItem, length: number] {
+  const [first, second] = bytes;
+  if (first >= SIMPLE_0 && first <= SIMPLE_19) return [`simple(${first - SIMPLE_0})`, 1];
+  if (first === SIMPLE_FOLLOWS && second >= LEAST_FOLLOWING_SIMPLE) return [`simple(${second})`, 2];
+  if (first === CHUNKED_BYTES || first === CHUNKED_TEXT) return joinChunks(bytes);
+  const tokens = new Tokenizer(bytes, OPTIONS);
+  return [itemOf(tokens.next()), tokens.pos()];
 }
 
-/** A string without a length consists of strings of the same type that have one. */
-function chunks(reader: PackedReader, major: number, info: number): Uint8Array[] {
-  if (info !== INDEFINITE) return [reader.take(Number(argument(reader, info)))];
-  const all: Uint8Array[] = [];
-  for (let first = reader.byte(); first !== BREAK; first = reader.byte()) {
-    if (first >> 5 !== major) throw new RangeError('a chunk of another type');
-    const chunk = reader.take(Number(argument(reader, first & 0x1f)));
-    if (chunk.length > 0) all.push(chunk);
+function itemOf({ type, value }: Token): PackedItem {
+  if (type === Type.array) return listOf(value);
+  if (type === Type.map) return mapOf(value);
+  if (type === Type.tag) return { opening: `${value}(`, closing: ')', items: 1 };
+  return type === Type.break ? END : scalarText(value);
+}
+
+function joinChunks(bytes: Uint8Array): [item: string, length: number] {
+  const isText = bytes[0] === CHUNKED_TEXT;
+  const tokens = new Tokenizer(bytes.subarray(1), OPTIONS);
+  const chunks = [];
+  for (let token = tokens.next(); token.type !== Type.break; token = tokens.next()) {
+    if (token.type !== (isText ? Type.string : Type.bytes)) throw new RangeError('a chunk of another type');
+    chunks.push(token.value);
   }
-  return all;
-}
-
-function simpleOrFloat(reader: PackedReader, info: number): string {
-  if (info >= 25 && info <= 27) return reader.float(2 ** (info - 24));
-  const value = Number(argument(reader, info));
-  if (info === 24 && value < 32) throw new RangeError('this simple value must fit into the first byte');
-  return NAMES[value - 20] ?? `simple(${value})`;
+  return [
+    scalarText(isText ? chunks.join('') : Uint8Array.from(chunks.flatMap((chunk) => [...chunk]))),
+    1 + tokens.pos(),
+  ];
 }

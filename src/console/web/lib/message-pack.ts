@@ -1,40 +1,69 @@
-// Reads the next item of MessagePack, for binary.ts. Source: the MessagePack specification (Formats).
-import { decodeTimestampToTimeSpec, EXT_TIMESTAMP } from '@msgpack/msgpack';
-import { listOf, mapOf, type PackedItem, type PackedReader, quotedBytes, quotedText } from './packed-reader.ts';
+// The items of a MessagePack payload, for binary.ts.
+import { Decoder, type DecoderOptions, decodeTimestampToTimeSpec, EXT_TIMESTAMP, ExtData } from '@msgpack/msgpack';
+import { listOf, mapOf, type PackedItem, scalarText } from './packed-item.ts';
 
 const TIMESTAMP_SIZES = [4, 8, 12];
 const SECOND_NS = 1e9;
+const UTF8 = new TextDecoder('utf-8', { ignoreBOM: true });
 
-/** Throws RangeError if the item is malformed. */
-export function nextMessagePack(reader: PackedReader): PackedItem {
-  const first = reader.byte();
-  // Within a family of formats, each has twice the size of the one before.
-  const size = (family: number, smallest = 1): number => smallest * 2 ** (first - family);
-  const length = (family: number, smallest = 1): number => Number(reader.unsigned(size(family, smallest)));
-  if (first < 0x80) return String(first);
-  if (first < 0x90) return mapOf(first & 0x0f);
-  if (first < 0xa0) return listOf(first & 0x0f);
-  if (first < 0xc0) return quotedText([reader.take(first & 0x1f)]);
-  if (first === 0xc0) return 'null';
-  if (first === 0xc1) throw new RangeError('this byte is never used');
-  if (first < 0xc4) return String(first === 0xc3);
-  if (first < 0xc7) return quotedBytes([reader.take(length(0xc4))]);
-  if (first < 0xca) return extension(reader, length(0xc7));
-  if (first < 0xcc) return reader.float(size(0xca, 4));
-  if (first < 0xd0) return String(reader.unsigned(size(0xcc)));
-  if (first < 0xd4) return String(BigInt.asIntN(8 * size(0xd0), reader.unsigned(size(0xd0))));
-  if (first < 0xd9) return extension(reader, size(0xd4));
-  if (first < 0xdc) return quotedText([reader.take(length(0xd9))]);
-  if (first < 0xde) return listOf(length(0xdc, 2));
-  if (first < 0xe0) return mapOf(length(0xde, 2));
-  return String(first - 0x100);
+const OPTIONS: DecoderOptions = {
+  useBigInt64: true,
+  extensionCodec: { tryToEncode: () => null, decode: (data, type) => new ExtData(type, data) },
+  // In quotes, because the library refuses the key __proto__.
+  keyDecoder: {
+    canBeCached: () => true,
+    decode: (bytes, at, length) => JSON.stringify(UTF8.decode(bytes.subarray(at, at + length))),
+  },
+};
+
+/** The library's decoder with a method that its types hide. The test of the views' heap fails if that one goes. */
+const OpenDecoder = Decoder as unknown as new (
+  options: DecoderOptions,
+) => { decode(bytes: Uint8Array): unknown; pushArrayState(length: number): void };
+
+/**
+ * The library allocates each list at its announced length, so 60 KB of nested lists would take 10 GB. Its option
+ * maxArrayLength limits only each list by itself. But all lists together cannot have more items than there are bytes.
+ */
+class BoundedDecoder extends OpenDecoder {
+  private itemsLeft = 0;
+
+  override decode(bytes: Uint8Array): unknown {
+    this.itemsLeft = bytes.length;
+    return super.decode(bytes);
+  }
+
+  override pushArrayState(length: number): void {
+    this.itemsLeft -= length;
+    if (this.itemsLeft < 0) throw new RangeError('the payload ends early');
+    super.pushArrayState(length);
+  }
 }
 
-function extension(reader: PackedReader, length: number): string {
-  const type = Number(BigInt.asIntN(8, reader.unsigned(1)));
-  const data = reader.take(length);
-  const time = type === EXT_TIMESTAMP && TIMESTAMP_SIZES.includes(length) ? timestampText(data) : null;
-  return time === null ? `{"type":${type},"data":${quotedBytes([data])}}` : `"${time}"`;
+/** Throws if the payload is malformed. */
+export function* messagePackItems(bytes: Uint8Array): Generator<PackedItem> {
+  // A map gets the indexes of its keys in this list, so that they keep their type, order and repeats.
+  const keys: unknown[] = [];
+  const mapKeyConverter = (key: unknown): number => keys.push(typeof key === 'string' ? JSON.parse(key) : key) - 1;
+  const pending = [new BoundedDecoder({ ...OPTIONS, mapKeyConverter }).decode(bytes)];
+  while (pending.length > 0) {
+    const value = pending.pop();
+    if (value instanceof ExtData) yield extensionText(value.type, value.data as Uint8Array);
+    else if (typeof value !== 'object' || value === null || value instanceof Uint8Array) yield scalarText(value);
+    else if (Array.isArray(value)) {
+      yield listOf(value.length);
+      for (const item of value.reverse()) pending.push(item);
+    } else {
+      const entries = Object.entries(value);
+      yield mapOf(entries.length);
+      for (const [index, member] of entries.reverse()) pending.push(member, keys[Number(index)]);
+    }
+  }
+}
+
+function extensionText(type: number, data: Uint8Array): string {
+  const time = type === EXT_TIMESTAMP && TIMESTAMP_SIZES.includes(data.length) ? timestampText(data) : null;
+  return time === null ? `{"type":${type},"data":${scalarText(data)}}` : `"${time}"`;
 }
 
 /** A Date would lose the nanoseconds. null if there are more of them than a second has. */
