@@ -6,7 +6,7 @@ import { withGateway } from './sample-gateway.ts';
 import { sharedTexts } from './shared.ts';
 import { cell, table } from './table.ts';
 
-/** The part of JSON Schema that admin/openapi/json-schema.ts and gateway/manage/key-schema.ts use. */
+/** The part of JSON Schema that admin/openapi/components.ts and gateway/manage/key-schema.ts use. */
 interface Schema {
   readonly $ref?: string;
   readonly type?: string | readonly string[];
@@ -46,17 +46,25 @@ const BODY_ERRORS = ['400', '408', '413'];
 
 const link = (heading: string): string => `[${heading}](#${anchorOf(heading)})`;
 
+/** A simple type or null as one schema, which reads better than the choice between two. */
+function withNullAsType(schema: Schema): Schema {
+  const { anyOf: [first, second, ...more] = [], ...rest } = schema;
+  if (second?.type !== 'null' || more.length > 0 || typeof first.type !== 'string' || first.enum) return schema;
+  return { ...first, ...rest, type: [first.type, 'null'] };
+}
+
 /** Name, type and description of each field of an object. */
 function fieldsOf({ properties = {}, required = [] }: Schema): string[][] {
   return Object.entries(properties).map(([name, field]) => [
     `\`${name}${required.includes(name) ? '' : '?'}\``,
     typeOf(field),
-    cell(field.description ?? ''),
+    cell(withNullAsType(field).description ?? ''),
   ]);
 }
 
 /** A schema as one line of Markdown; named schemas are links. */
-function typeOf(schema: Schema): string {
+function typeOf(given: Schema): string {
+  const schema = withNullAsType(given);
   if (schema.$ref !== undefined) return link(schema.$ref.slice(schema.$ref.lastIndexOf('/') + 1));
   const values = schema.const === undefined ? schema.enum : [schema.const];
   if (values !== undefined) return values.map((value) => `\`${JSON.stringify(value)}\``).join(' or ');

@@ -14,6 +14,7 @@ import {
   arrayOf,
   checkedElsewhere,
   component,
+  describedAs,
   FILLED,
   FLAG,
   given,
@@ -53,7 +54,7 @@ function assignments(key: Kind['key']): Schema<readonly AssignmentJson[]> {
   return arrayOf(
     v.pipe(
       v.custom<AssignmentJson>(() => true),
-      v.metadata({ schema: assignment }),
+      describedAs(assignment),
     ),
   );
 }

@@ -12,6 +12,7 @@ import {
   checkedElsewhere,
   component,
   configBlock,
+  describedAs,
   FLAG,
   INT,
   mapOf,
@@ -26,7 +27,7 @@ import { BRIDGE_TROUBLE, bridgeRoutes, NAME, ofBridge } from './bridges.ts';
 import { CHANGE, caution } from './keeping.ts';
 
 /** NanoMQ's form: the name of the bridge, then its block. */
-const NAMED_BLOCK = v.pipe(ANY_OBJECT, v.metadata({ schema: mapOf(configBlock('MqttBridge')) }));
+const NAMED_BLOCK = v.pipe(ANY_OBJECT, describedAs(mapOf(configBlock('MqttBridge'))));
 const BRIDGE_NODE = component(
   'BridgeNode',
   open({

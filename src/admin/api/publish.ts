@@ -22,6 +22,7 @@ import {
   check,
   commaList,
   component,
+  describedAs,
   FILLED,
   FLAG,
   given,
@@ -197,10 +198,7 @@ export const PUBLISH_ROUTES = [
     text: 'publishes many messages',
     role: 'operator',
     // One code for each entry, in order; the call itself succeeds.
-    body: v.pipe(
-      v.array(v.pipe(ANY, v.metadata({ schema: PUBLISH }))),
-      v.maxLength(MAX_BATCH, `at most ${MAX_BATCH} messages`),
-    ),
+    body: v.pipe(v.array(v.pipe(ANY, describedAs(PUBLISH))), v.maxLength(MAX_BATCH, `at most ${MAX_BATCH} messages`)),
     reply: { data: arrayOf(BATCH_RESULT) },
     handle: async ({ body, caller }, parts) => {
       const { clock } = parts;

@@ -15,6 +15,7 @@ import {
   annotated,
   arrayOf,
   component,
+  describedAs,
   FLAG,
   given,
   INT,
@@ -40,7 +41,8 @@ function isPrefix(prefix: string): boolean {
   return prefix === '' || (prefix.length <= LONGEST_PREFIX && isTopicName(prefix) && !prefix.startsWith('$'));
 }
 
-const TIME = v.pipe(v.union([TEXT, INT], 'a time'), v.transform(String), MOMENT);
+const TEXT_OR_INT = v.union([TEXT, INT], 'a time');
+const TIME = v.pipe(TEXT_OR_INT, v.transform(String), MOMENT, describedAs(TEXT_OR_INT));
 const NEW_REPLAY = component(
   'NewReplay',
   annotated(

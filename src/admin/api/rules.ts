@@ -13,6 +13,7 @@ import {
   BASE64,
   check,
   configBlock,
+  describedAs,
   FILLED,
   FLAG,
   given,
@@ -88,9 +89,9 @@ const TRIAL = given(
     live: v.optional(
       v.pipe(
         ANY,
-        v.metadata({ schema: LIVE }),
         v.transform((live): unknown => (isObject(live) ? live : {})),
         LIVE,
+        describedAs(LIVE),
       ),
     ),
   }),

@@ -12,6 +12,7 @@ import {
   annotated,
   arrayOf,
   component,
+  describedAs,
   FLAG,
   given,
   mapOf,
@@ -41,11 +42,11 @@ const VALUE = v.pipe(
 /** As a Map, in which "constructor" is a key like any other. */
 const VALUES = v.pipe(
   v.custom<Readonly<Record<string, TypeOf<typeof SCALAR>>>>(isObject, 'an object of keys'),
-  v.metadata({ schema: mapOf(SCALAR) }),
   v.transform((values) => new Map(Object.entries(values))),
   v.minSize(1, 'at least one key'),
   v.maxSize(MAX_KEYS, `at most ${MAX_KEYS} keys`),
   v.map(v.pipe(TEXT, v.regex(KEY, 'a key of the configuration')), VALUE),
+  describedAs(mapOf(SCALAR)),
 );
 
 const KEY_INFO = component(

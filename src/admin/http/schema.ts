@@ -24,6 +24,11 @@ export function requiredUnless(required: string[], ...others: string[]): JsonObj
   return { if: { anyOf: others.map((name) => ({ required: [name] })) }, else: { required } };
 }
 
+/** The last step of a pipe that the description gives as `schema`, because its own steps would mislead. */
+export function describedAs<Value>(schema: Schema) {
+  return v.metadata<Value, { schema: Schema }>({ schema });
+}
+
 export const TEXT = v.string();
 export const NUMBER = v.number();
 export const INT = v.pipe(NUMBER, v.integer(PHRASES.wholeNumber));
@@ -59,6 +64,7 @@ export function commaList<Item extends Schema>(item: Item, most: number) {
     v.transform((text): unknown => text.split(',', most + 1)),
     v.array(item),
     v.maxLength(most, `at most ${most} names with commas`),
+    describedAs(TEXT),
   );
 }
 
@@ -101,7 +107,7 @@ export function given<S extends Schema>(object: S): Schema<v.InferInput<S>, Type
 
 /** An object that another stage validates, as it does a file; `schema` describes it and types the client. */
 export function checkedElsewhere<S extends Schema>(schema: S): Schema<v.InferInput<S>, JsonObject> {
-  return v.pipe(v.custom<JsonObject>(isObject, 'an object'), v.metadata({ schema }));
+  return v.pipe(v.custom<JsonObject>(isObject, 'an object'), describedAs(schema));
 }
 
 /** A block of the configuration, described by the components of these names (gateway/manage/key-schema.ts). */

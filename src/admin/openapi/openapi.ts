@@ -5,7 +5,7 @@ import type { Json, JsonObject } from '../admin.ts';
 import { CODES, type ErrorId, type FailureJson } from '../http/answer.ts';
 import type { ApiRoute } from '../http/route.ts';
 import { annotated, arrayOf, component, INT, open, type Schema, TEXT } from '../http/schema.ts';
-import { JsonSchemas } from './json-schema.ts';
+import { Components } from './components.ts';
 
 const DONE = component('Done', open({ code: annotated(INT, { const: 0 }) }));
 
@@ -32,8 +32,8 @@ function errorsOf({ errors = [], role, query, body, creates }: ApiRoute): readon
   return [...new Set(found)].filter((id) => CODES[id].status >= 400);
 }
 
-function jsonContent(schemas: JsonSchemas, schema: Schema): JsonObject {
-  return { 'application/json': { schema: schemas.of(schema) } };
+function jsonContent(schemas: Components, schema: Schema): JsonObject {
+  return { 'application/json': { schema: schemas.describe(schema) } };
 }
 
 /** The names between braces. */
@@ -44,7 +44,7 @@ function pathParameters(path: string): string[] {
     .map((part) => part.slice(1, -1));
 }
 
-function answersOf(schemas: JsonSchemas, route: ApiRoute): JsonObject {
+function answersOf(schemas: Components, route: ApiRoute): JsonObject {
   const { reply, produces = reply === undefined ? DONE : v.object({ code: INT, ...reply }), creates } = route;
   const content = typeof produces === 'string' ? { [produces]: { schema: {} } } : jsonContent(schemas, produces);
   const failure = jsonContent(schemas, FAILURE);
@@ -59,11 +59,11 @@ function answersOf(schemas: JsonSchemas, route: ApiRoute): JsonObject {
   return { ...answers, default: { description: 'failed', content: failure } };
 }
 
-function operation(schemas: JsonSchemas, route: ApiRoute): JsonObject {
+function operation(schemas: Components, route: ApiRoute): JsonObject {
   const parameters: Json[] = [
     ...pathParameters(route.path).map((name) => ({ name, in: 'path', required: true, schema: { type: 'string' } })),
     ...Object.entries(route.query ?? {}).map(([name, entry]) => {
-      const { description, ...schema } = schemas.of(entry);
+      const { description, ...schema } = schemas.describe(entry);
       return { name, in: 'query', description, required: entry.type !== 'optional', schema };
     }),
   ];
@@ -89,12 +89,12 @@ export function describe(
   documents: Readonly<Record<string, JsonObject>> = {},
 ): JsonObject {
   const paths: Record<string, Record<string, Json>> = Object.create(null);
-  const schemas = new JsonSchemas();
+  const schemas = new Components();
   for (const route of routes) {
     paths[route.path] ??= Object.create(null);
     paths[route.path][route.method.toLowerCase()] = operation(schemas, route);
   }
-  const named = Object.entries(schemas.components).sort(([a], [b]) => (a < b ? -1 : 1));
+  const named = Object.entries(schemas.named).sort(([a], [b]) => (a < b ? -1 : 1));
   return {
     openapi: '3.1.0',
     info: {

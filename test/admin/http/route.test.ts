@@ -5,7 +5,7 @@ import type { Json } from '../../../src/admin/admin.ts';
 import { fail } from '../../../src/admin/http/answer.ts';
 import { forAdmins, type RawCall, type RouteParts, route } from '../../../src/admin/http/route.ts';
 import { ANY, arrayOf, component, FLAG, given, INT, parameter, TEXT, whole } from '../../../src/admin/http/schema.ts';
-import { JsonSchemas } from '../../../src/admin/openapi/json-schema.ts';
+import { Components } from '../../../src/admin/openapi/components.ts';
 
 const ECHO = route('POST /things/{name}', {
   text: '',
@@ -45,18 +45,21 @@ test.each<[string, string, Json, string, string | undefined, string]>([
 const ROW = component('Row', v.object({ id: whole(1, 9), state: v.optional(v.nullable(TEXT), 'on') }));
 
 test('a named schema is described once, with its bounds and defaults', () => {
-  const schemas = new JsonSchemas();
-  expect(schemas.of(arrayOf(ROW))).toEqual({ type: 'array', items: { $ref: '#/components/schemas/Row' } });
-  expect(schemas.components.Row).toEqual({
+  const schemas = new Components();
+  expect(schemas.describe(arrayOf(ROW))).toEqual({ type: 'array', items: { $ref: '#/components/schemas/Row' } });
+  expect(schemas.named.Row).toEqual({
     type: 'object',
-    properties: { id: { type: 'integer', minimum: 1, maximum: 9 }, state: { type: ['string', 'null'], default: 'on' } },
+    properties: {
+      id: { type: 'integer', minimum: 1, maximum: 9 },
+      state: { anyOf: [{ type: 'string' }, { type: 'null' }], default: 'on' },
+    },
     required: ['id'],
   });
 });
 
 test('what cannot be described is refused', () => {
-  expect(() => new JsonSchemas().of(v.object({ a: ROW, b: component('Row', TEXT) }))).toThrow('Row');
-  expect(() => new JsonSchemas().of(v.date())).toThrow('date');
+  expect(() => new Components().describe(v.object({ a: ROW, b: component('Row', TEXT) }))).toThrow('Row');
+  expect(() => new Components().describe(v.date())).toThrow('date');
 });
 
 /** Checked by `make check`; never run. */
