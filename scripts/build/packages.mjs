@@ -7,7 +7,7 @@ import { copyFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from
 const TOOLS = [
   /^@(?:11ty|biomejs|types|vitest)\//,
   /^(?:typescript|rolldown|vite|vitest|fast-check|playwright-core|axe-core)$/,
-  /^(?:@hono\/node-server|sparkplug-payload|swagger-typescript-api|yaml)$/,
+  /^(?:sparkplug-payload|swagger-typescript-api|yaml)$/,
 ];
 /** npm's own list of what it has installed. */
 const INSTALLED = 'node_modules/.package-lock.json';
