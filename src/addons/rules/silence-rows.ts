@@ -5,7 +5,7 @@
 //   value  a JSON object with the members of Row; {} for a live topic
 //
 // An orderly stop adds pages with the times of the live topics. The next start deletes them, since they are wrong once
-// a topic has spoken. Earlier releases delete them too, as their keys are no topics.
+// a topic has spoken.
 //
 //   key    "+" and the number of the page, from 0 on
 //   value  a JSON list of Row, each with `topic` and `ran`

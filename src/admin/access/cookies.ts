@@ -2,7 +2,7 @@
 // its paths, so each address of a console has a cookie of its own name. Source: RFC 6265, section 8.5.
 import { createHash } from 'node:crypto';
 
-/** Programs know this name, and so do the browsers that logged in to an older version. Other names begin with it. */
+/** Programs know this name. Other names begin with it. */
 export const COOKIE = 'tidegate_session';
 /** Room for the logins to a hundred gateways. */
 const MAX_HEADER = 8192;

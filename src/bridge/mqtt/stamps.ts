@@ -12,7 +12,7 @@ import { type ArrivalTime, packTime, unpackTime } from '../../mqtt/arrival-time.
 import type { Entry } from '../../queue/queue.ts';
 
 const MARK = '@';
-/** Ends the label of a retained message that has been a dead letter. Earlier releases read it as white space. */
+/** Ends the label of a retained message that has been a dead letter. */
 const DEAD = '\t';
 const RADIX = 36;
 /** As in mqtt/codec/batch.ts. */

@@ -11,7 +11,6 @@ import type { Properties } from '../../mqtt/property.ts';
 
 const VIA = 'tidegate-via';
 const BREAK = '*';
-/** Up to 1.4.0, a mark had eight characters and no hash. */
 const ID_CHARACTERS = 6;
 const HASH_CHARACTERS = 4;
 const MARK_CHARACTERS = ID_CHARACTERS + HASH_CHARACTERS;

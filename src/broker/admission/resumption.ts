@@ -1,9 +1,8 @@
 // Keeps a box's messages in order after a full or failing disk. A box is a gateway that sends batches to this one.
 //
-// Most boxes learn that the disk is why their batch was refused, and retry the same batch. A box of release 0.6.0 or
-// earlier, or one behind another gateway, does not. It suspects the message, and probes in rounds: it sends its oldest
-// message, then a few later ones, and starts over. If the disk recovers in the middle of a round, a later message would
-// overtake the oldest.
+// Most boxes learn that the disk is why their batch was refused, and retry the same batch. A box behind another gateway
+// does not. It suspects the message, and probes in rounds: it sends its oldest message, then a few later ones, and
+// starts over. If the disk recovers in the middle of a round, a later message would overtake the oldest.
 //
 // So a message whose predecessor has not arrived is refused once. If the box sends it again, and no message in order
 // has come in between, the box has dropped the predecessor, and the message is accepted.

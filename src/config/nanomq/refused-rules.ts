@@ -1,6 +1,6 @@
-// Leaves out the translations of NanoMQ's database rules that the checks have refused. Earlier releases ignored these
-// blocks, so nothing in them may stop a start. A translated value is known by the `origin` of its position, and its
-// problem becomes a warning about that key of the file. Pure.
+// Leaves out the translations of NanoMQ's database rules that the checks have refused, because nothing in these blocks
+// may stop a start. A translated value is known by the `origin` of its position, and its problem becomes a warning
+// about that key of the file. Pure.
 import type { Problem } from '../problem.ts';
 import { type BlockNode, blockAt, textAt } from '../text/node.ts';
 import { change } from './tidy.ts';

@@ -21,8 +21,8 @@ export const MOST_BATCH_MESSAGES = 4096;
 /** An empty message on this topic says that the hub's next refusal is due to its disk. */
 export const AWAY_TOPIC = '$tidegate/away';
 /**
- * A box asks for that notice with this packet id on the first batch of a connection. Hubs up to 0.6.0 would refuse a
- * new flag, a broker in between would pass it on, and some clouds close the connection on a subscription.
+ * A box asks for that notice with this packet id on the first batch of a connection. A broker in between would pass a
+ * flag on, and some clouds close the connection on a subscription.
  */
 export const NOTICE_PACKET_ID = 65_535;
 const STREAM_BYTES = 8;

@@ -215,7 +215,6 @@ export class FrameWriter {
     }
     if (message.arrived === null) this.blob(this.lastOriginBytes);
     else {
-      // Earlier releases do not read beyond the publisher, so they can still open such a row.
       const time = packTime(message.arrived);
       const size = this.lastOriginBytes.length + Buffer.byteLength(time);
       this.u32(size);

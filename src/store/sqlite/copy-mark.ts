@@ -5,7 +5,7 @@
 // the whole one.
 //
 // The store itself must keep its ids, even if it crashes during a backup. So it only gets a row in `clock` that says
-// ORIGINAL, and that text becomes COPY in the bytes that the backup sends. Earlier releases ignore the row.
+// ORIGINAL, and that text becomes COPY in the bytes that the backup sends.
 import { TABLE_SESSION, UNSENT_TABLE } from '../../mqtt/client-id.ts';
 import type { Database } from './driver.ts';
 
