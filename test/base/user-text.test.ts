@@ -1,6 +1,7 @@
 // The decoding that all user files share.
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import { parseJson } from '../../src/admin/http/body.ts';
 import { parseJsonText } from '../../src/base/text/json-error.ts';
 import { decodeFile, decodeSecret, decodeText, TextError } from '../../src/base/text/user-text.ts';
 import { SAVED } from '../harness/saved-as.ts';
@@ -54,20 +55,23 @@ describe('decodeSecret', () => {
 
 describe('parseJsonText', () => {
   test.each([
-    ['{\n  "a": 1,\n}', 3, 1, 'property name expected'],
+    ['{\n  "a": 1,\n}', 3, 1, 'a comma after the last item'],
     ['{\n  "a": secret\n}', 2, 8, 'invalid symbol'],
     ['{\n  "a": [1 2]\n}', 2, 11, 'comma expected'],
     ['{ “a”: 1 }', 1, 3, 'invalid symbol'],
     ['{ "a":\u00a01 }', 1, 7, 'unexpected character U+00A0'],
     ['{ "a": "secret\n}', 1, 8, 'unexpected end of string'],
     ['{ "a": "sec\\qret" }', 1, 8, 'invalid escape character'],
-    ['{ // secret\n}', 1, 3, 'invalid comment token'],
+    ['{ // secret\n}', 1, 3, 'JSON has no comments'],
     ['{ "a": {}, "b": [[], 1', 1, 23, 'the text ends too early'],
     ['{} {}', 1, 4, 'end of file expected'],
     ['', 1, 1, 'the text ends too early'],
   ])('%j fails at line %i, column %i, without quoting the text', (text, line, column, cause) => {
     const message = `line ${line}, column ${column}: not valid JSON: ${cause}`;
     expect(() => parseJsonText(text)).toThrow(expect.objectContaining({ message }));
+  });
+  test('the body of a request is not quoted either', () => {
+    expect(parseJson(Buffer.from('{"password": secret}'))).toEqual({ problem: 'line 1, column 14: invalid symbol' });
   });
   test('finds whatever JSON.parse() refuses', () => {
     const piece = fc.constantFrom(...'{}[]",:\\/*-+.01eEu \t\n\v\f\0\u00a0\u2028', 'true', '"a"');

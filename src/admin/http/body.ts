@@ -3,6 +3,7 @@
 import type { IncomingMessage } from 'node:http';
 import type { Clock } from '../../base/clock.ts';
 import { abortPipeline } from '../../base/net/http-abort.ts';
+import { locateJsonError } from '../../base/text/json-error.ts';
 import type { HttpSettings, Json } from '../admin.ts';
 
 /** Time and byte limits for draining a refused body, so that the peer sees the response instead of a reset. */
@@ -120,6 +121,6 @@ export function parseJson(body: Uint8Array): { readonly value: Json } | { readon
     const value: Json = JSON.parse(text);
     return { value };
   } catch (error) {
-    return { problem: error instanceof SyntaxError ? error.message : 'it is not UTF-8' };
+    return { problem: error instanceof SyntaxError ? locateJsonError(utf8.decode(body)).message : 'it is not UTF-8' };
   }
 }

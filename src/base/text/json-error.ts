@@ -8,6 +8,7 @@ const MISTAKES: readonly (readonly [RegExp, string])[] = [
   [/^-?(?:nan|inf)/i, 'JSON has no NaN and no Infinity; write null'],
   [/^(?:True|False|None)/, 'JSON spells these true, false and null'],
   [/^'/, 'JSON needs double quotes'],
+  [/^\/[/*]/, 'JSON has no comments'],
 ];
 /** Enough for each of the MISTAKES. */
 const MISTAKE_CHARACTERS = 8;
@@ -24,9 +25,14 @@ export function parseJsonText(text: string): unknown {
 
 /** Where and why JSON.parse() refuses a message or a line of a file. */
 export function jsonProblem(text: string): string {
+  const { line, column, reason } = locateJsonError(text);
+  return `not valid JSON at ${line > 1 ? `line ${line}, ` : ''}column ${column}: ${reason}`;
+}
+
+/** Only the place and the cause, for a caller that says itself that the text is not JSON. */
+export function locateJsonError(text: string): TextError {
   const { index, cause } = firstError(text);
-  const { line, column } = new TextError(text, index, cause);
-  return `not valid JSON at ${line > 1 ? `line ${line}, ` : ''}column ${column}: ${cause}`;
+  return new TextError(text, index, cause);
 }
 
 /** The index is that of the token which is wrong. */
@@ -51,6 +57,7 @@ function causeOf(code: ParseErrorCode, text: string, index: number, length: numb
   if (index === text.length || isOpenString) return 'the text ends too early';
   const odd = oddCharacter(text[index]);
   if (odd !== null) return `unexpected character ${odd}`;
+  if (']}'.includes(text[index]) && text.slice(0, index).trimEnd().endsWith(',')) return 'a comma after the last item';
   const token = text.slice(index, index + MISTAKE_CHARACTERS);
   return MISTAKES.find(([pattern]) => pattern.test(token))?.[1] ?? name.replace(/\B[A-Z]/g, ' $&').toLowerCase();
 }

@@ -3,6 +3,7 @@
 // only its fields are used.
 
 import * as v from 'valibot';
+import { jsonProblem } from '../../base/text/json-error.ts';
 import { arrivalFields, arrivalOf } from '../../mqtt/arrival.ts';
 import { packTime, unpackTime } from '../../mqtt/arrival-time.ts';
 import { NAMED_QUEUE } from '../../mqtt/client-id.ts';
@@ -295,10 +296,18 @@ function asEntry(parsed: unknown): unknown {
   return { ...rest, type: 'entry', queue: bridge, message: { ...message, payload: bytes } };
 }
 
+function parseLine(json: string): unknown {
+  try {
+    return JSON.parse(json);
+  } catch {
+    throw new Error(jsonProblem(json));
+  }
+}
+
 /** Applies one line to a journal. Throws a descriptive Error if it is invalid. */
 export function tellLine(journal: Journal, json: string, state: ImportState): void {
   const { known, now } = state;
-  const parsed = v.safeParse(line, asEntry(JSON.parse(json)));
+  const parsed = v.safeParse(line, asEntry(parseLine(json)));
   if (!parsed.success) {
     const [issue] = parsed.issues;
     throw new Error(`${v.getDotPath(issue) ?? 'line'}: ${issue.message}`);

@@ -270,3 +270,8 @@ test('check prints no warning of Node.js about its SQLite', async () => {
   const argv = ['--no-deprecation', await bundledScript(main), 'store', 'check', path];
   expect(spawnSync(process.execPath, argv, { encoding: 'utf8' })).toMatchObject({ status: 0, stderr: '' });
 });
+
+test('import does not quote a line that is not JSON', async () => {
+  const imported = importStore(storePath(), Readable.from(['{"payload": secret}\n']), false);
+  await expect(imported).rejects.toThrow(/line 1: not valid JSON at column 13: invalid symbol$/);
+});
