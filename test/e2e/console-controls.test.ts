@@ -126,13 +126,10 @@ describe.skipIf(missing !== null)(`the controls${SKIPPED}`, { timeout: 120_000 }
     expect(await page.getByLabel('http_server.password', { exact: true }).getAttribute('type')).toBe('password');
     await press(page, 'Apply');
     await sees(page, 'Nothing would change.');
-    const emptied = await site.call(
-      'POST',
-      '/config?keep=true',
-      { values: { 'http_server.password': '' } },
-      'boss:boss-Pw',
-    );
-    expect(emptied).toMatchObject({ status: 400, message: expect.stringContaining('no admin') });
+    for (const key of ['http_server.password', 'http_server.username']) {
+      const emptied = await site.call('POST', '/config?keep=true', { values: { [key]: '' } }, 'boss:boss-Pw');
+      expect(emptied).toMatchObject({ status: 400, message: expect.stringContaining('no admin') });
+    }
 
     await page.goto(`${site.url}/#/security`);
     await page.reload();

@@ -57,6 +57,8 @@ describe.skipIf(missing !== null)(`on a phone${SKIPPED}`, { timeout: 180_000 }, 
     await look('follow', 'An expression of the rule failed');
     await site.call('POST', '/config?confirm_within=10m', { values: { 'mqtt.max_qos': 1 } });
 
+    await site.call('POST', '/recording/replays', { topic: 'plant-7/#', from: '-1h', prefix: 'replay/', speed: 0.001 });
+
     const pages: [place: string, text: string, button?: string, then?: string][] = [
       ['overview', 'Messages in'],
       ['sites', 'Sites'],
@@ -70,7 +72,7 @@ describe.skipIf(missing !== null)(`on a phone${SKIPPED}`, { timeout: 180_000 }, 
       ['queues/table:rows', 'Survives a restart', 'Dead letters (1)', 'broken'],
       ['drops', 'motor_temperature'],
       ['sparkplug', 'line1'],
-      ['recording', 'motor_temperature'],
+      ['recording', 'replay/'],
       ['events', 'ready'],
       ['proxy', '127.0.0.1:9'],
       ['users', 'maintenance', 'Roles', 'motor_temperature'],

@@ -29,7 +29,14 @@ describe.skipIf(missing !== null)(`the console${SKIPPED}`, { timeout: 120_000 },
     await other.getByLabel('To: topic', { exact: true }).fill('else');
     await press(other, 'Save');
     await sees(other, 'This was changed meanwhile');
+    await press(other, 'Save');
+    await other.locator('main').getByText('qos > 0').waitFor();
     expect(await get('/rules/own')).toMatchObject({ where: 'qos > 0', to: 'out/{1}' });
+    await press(other, 'Cancel');
+    await press(other, 'Change rule own');
+    await other.getByLabel('To: topic', { exact: true }).fill('else');
+    await save(other);
+    expect(await get('/rules/own')).toMatchObject({ where: 'qos > 0', to: 'else' });
 
     await site.call('PUT', '/mqtt/users/ann', { password: 'pw-ann' });
     const users = await tab('users');
@@ -51,6 +58,25 @@ describe.skipIf(missing !== null)(`the console${SKIPPED}`, { timeout: 120_000 },
     await site.call('POST', '/config', { values: { 'mqtt.max_qos': 1 } });
     await press(keys, 'Apply');
     await sees(keys, 'This was changed meanwhile');
+  });
+
+  test('takes neither traffic nor a backlog for a change of a bridge', async () => {
+    const forwards = 'forwards = [{ local_topic = a, qos = 1 }]';
+    const { page, get, publish } = await visit(
+      `bridges.nng.pub.p { enable = true, pub_url = "inproc://busy", ${forwards} }
+      bridges.mqtt.up { server = "mqtt-tcp://127.0.0.1:1", ${forwards} }`,
+      'bridges',
+    );
+    for (const [name, place] of [
+      ['p', '/nng/bridges/p'],
+      ['up', '/mqtt/bridges/up'],
+    ]) {
+      await press(page, `Change bridge ${name}`);
+      await page.getByRole('dialog').getByLabel('MQTT topic filter').first().fill('a/#');
+      await publish('a', 'meanwhile');
+      await save(page);
+      expect((await get(place)).forwards).toMatchObject([{ local_topic: 'a/#' }]);
+    }
   });
 
   test('refuses a wrong right at its field', async () => {
@@ -89,6 +115,9 @@ describe.skipIf(missing !== null)(`the console${SKIPPED}`, { timeout: 120_000 },
     await form.getByLabel('Key 2', { exact: true }).fill('b');
     await press(form, 'Save');
     await sees(form, '{2} stays as it is');
+    await form.getByLabel('From: topic filters').fill('job/a, job/b');
+    await press(form, 'Save');
+    await sees(form, 'this is one filter with a comma in it');
     await form.getByLabel('To: topic', { exact: true }).fill('');
     await form.getByLabel('To: NNG bridge').fill('nowhere');
     await form.getByRole('button', { name: 'Save', exact: true }).dblclick();

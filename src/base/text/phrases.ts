@@ -163,6 +163,7 @@ export const PHRASES = {
   // Who gets in
   anybodyReachable: 'anybody who reaches a listener that is not on loopback can connect',
   anybodyHere: 'anybody who reaches this listener can connect',
+  brokenList: 'this begins like a list in JSON, but is none; you can also write one item on each line',
   adminFirst: 'the console would then need a login; first add an admin on its page Security',
   firstUser: 'make the first user with: tidegate ctl user set admin --role admin --keep',
   keysOverHttp: 'keys come over http: an attacker on the network can replace them and sign any token',

@@ -24,6 +24,12 @@ function checkFrom(filter: string): string | null {
   return checkTopicFilter(filter);
 }
 
+function looksLikeList(filter: string): string | null {
+  return /, |\/[^/,]*,[^/,]+\//.test(filter)
+    ? 'this is one filter with a comma in it; list each filter separately'
+    : null;
+}
+
 /** Substituted values contain no wildcards, but field names may. */
 function checkTo(topic: string): string | null {
   if (topic === '') return null;
@@ -33,7 +39,7 @@ function checkTo(topic: string): string | null {
 export const RULE = block(
   {
     enable: flag({ default: true, text: 'Whether the rule is active.', when: ALWAYS }),
-    from: list(text({ text: 'A topic filter.', check: checkFrom }), {
+    from: list(text({ text: 'A topic filter.', check: checkFrom, doubt: looksLikeList }), {
       min: 1,
       single: true,
       text: 'MQTT topic filters, or nng:<bridge> for messages from that NNG bridge.',

@@ -164,6 +164,6 @@ export const ADMIN_WORDS: Readonly<Record<string, string>> = {
     '它暂缓的消息会先发送。配置文件中的规则只会被停用。',
   'only checked': '仅检查',
   done: '已完成',
-  Keys: '键',
+  'Keys sent': '发送的键',
   'None yet. Without a store, this list begins anew at each start.': '暂无。没有存储时，此列表在每次启动时重新开始。',
 };

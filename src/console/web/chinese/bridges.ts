@@ -46,6 +46,8 @@ export const BRIDGE_WORDS: Readonly<Record<string, string>> = {
   'No bridges yet. A bridge forwards MQTT messages to NNG peers, or NNG frames to MQTT.':
     '还没有桥接。桥接把 MQTT 消息送到 NNG 对端，或把 NNG 帧送到 MQTT。',
   'Remove bridge {n}?': '删除桥接 {n}？',
+  'Messages that wait in its stored queue stay on the Queues page until you delete them there.':
+    '在其持久队列中等待的消息会保留在“队列”页面，直到你在那里删除它们。',
   'Its connections are closed. A bridge defined in the configuration file returns at the next restart.':
     '其连接会断开。如果桥接在配置文件中，下次启动时会恢复。',
   '{n} is defined in other files, so it is kept but disabled.': '{n} 由其他文件定义，因此保留但已停用。',

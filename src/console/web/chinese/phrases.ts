@@ -153,6 +153,7 @@ export const CHINESE_PHRASES: Readonly<Partial<Record<PhraseId, string>>> = {
   cutMore: '另有 {n} 项中断',
   anybodyReachable: '任何能访问非回环监听器的人都可以连接',
   anybodyHere: '任何能访问此监听器的人都可以连接',
+  brokenList: '这看起来像 JSON 列表，但格式不对；也可以每行写一项',
   adminFirst: '此后控制台将需要登录；请先在“安全”页面添加一名管理员',
   firstUser: '请用以下命令创建第一个用户：tidegate ctl user set admin --role admin --keep',
   keysOverHttp: '密钥通过 http 获取：网络上的攻击者可以替换密钥并签发任意令牌',

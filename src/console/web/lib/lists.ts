@@ -1,4 +1,5 @@
 // Lists of texts as users type them. Pure.
+import { PHRASES } from '../../../base/text/phrases.ts';
 
 /** The items in a field, separated by newlines or commas. An item that is `known` may have commas and outer spaces. */
 export function readItems(text: string, known: readonly string[] = []): string[] {
@@ -10,5 +11,10 @@ export function readItems(text: string, known: readonly string[] = []): string[]
 
 /** The value for a key that holds a list: JSON, as which it may also be typed. Throws if that is malformed. */
 export function listValue(text: string, known: readonly string[] = []): string {
-  return JSON.stringify(/^\s*\[\s*["\]]/.test(text) ? JSON.parse(text) : readItems(text, known));
+  if (!/^\s*\[\s*["\]]/.test(text)) return JSON.stringify(readItems(text, known));
+  try {
+    return JSON.stringify(JSON.parse(text));
+  } catch {
+    throw new Error(PHRASES.brokenList);
+  }
 }

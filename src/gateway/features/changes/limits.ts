@@ -28,12 +28,14 @@ export function checkLimits(before: Loaded, after: Loaded, named: readonly Path[
   checkFileAccess(before, after, () => withoutChanges(before, load));
 }
 
-/** Throws if nobody could log in to undo the change. The login page takes no empty password. */
+/** Throws if nobody could log in to undo the change. The login page takes no empty name or password. */
 export function checkAdminStays(before: Loaded, after: Loaded): void {
   const hasAdmin = ({ config }: Loaded): boolean =>
-    config.httpServer?.users.some(({ role, password }) => role === 'admin' && password !== '') === true;
+    config.httpServer?.users.some(
+      ({ role, username, password }) => role === 'admin' && username !== '' && password !== '',
+    ) === true;
   if (hasAdmin(before) && !hasAdmin(after) && after.config.httpServer?.authType === 'basic')
-    throw new Error('http_server: no admin with a password would be left');
+    throw new Error('http_server: no admin with a name and a password would be left');
   if (lacksFirstUser(after.config) && !lacksFirstUser(before.config)) throw new Error(PHRASES.adminFirst);
 }
 

@@ -225,7 +225,8 @@ function RemoveBridge({ bridge, onClose, onRemoved }: Removing & { readonly brid
     >
       {keep === true
         ? t('Its connections are closed. A bridge defined in the configuration file stays there, disabled.')
-        : t('Its connections are closed. A bridge defined in the configuration file returns at the next restart.')}
+        : t('Its connections are closed. A bridge defined in the configuration file returns at the next restart.')}{' '}
+      {t('Messages that wait in its stored queue stay on the Queues page until you delete them there.')}
     </ConfirmRemove>
   );
 }

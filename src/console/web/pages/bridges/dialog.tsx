@@ -55,7 +55,7 @@ function readJson(text: string): { document: Record<string, unknown> } | { probl
   }
 }
 
-/** A bridge as the gateway has it now, with only the keys that its user has set. */
+/** A bridge as the gateway has it now: its status, and only the keys that its user has set. */
 export async function writtenOf({ kind, name, type }: Bridge): Promise<object> {
   return (await call(`GET /${kind}/bridges/{name}`, { name, type: type ?? undefined, written: true })).data;
 }
@@ -128,7 +128,8 @@ export function BridgeDialog({ keys, bridge, written = {}, ...closing }: DialogP
     const input = { keep: kept(), body: made.document };
     if (bridge === null) await change((query) => call(`POST /${list}/bridges`, { ...query, ...input }));
     else {
-      await refuseStale(written, writtenOf(bridge));
+      const now = writtenOf(bridge).then((one) => schema.draftOf(one));
+      await refuseStale(schema.draftOf(written), now);
       await change((query) => call(`PUT /${list}/bridges/{name}`, { ...query, name, type, ...input }));
     }
     return bridge === null ? t('Bridge {n} added.', { n: name }) : t('Bridge {n} changed.', { n: name });

@@ -190,7 +190,7 @@ function Audit() {
     { title: t('User'), cell: ({ user }) => user },
     { title: t('Address'), look: 'muted', cell: ({ remote }) => remote },
     { title: t('Call'), cell: ({ method, path }) => <code>{`${method} ${path.replace(DRY_RUN, '')}`}</code> },
-    { title: t('Keys'), look: 'mono', cell: ({ keys = '–' }) => keys },
+    { title: t('Keys sent'), look: 'mono', cell: ({ keys = '–' }) => keys },
     { title: t('Outcome'), cell: outcomeCell },
   ];
   return (
