@@ -98,11 +98,9 @@ export type MqttForwardRule = Effective<ValueOf<typeof MQTT_FORWARD>> & Placed;
 /** A rule of bridges.mqtt.<name>.subscription. */
 export type MqttSubscriptionRule = Effective<ValueOf<typeof MQTT_SUBSCRIPTION>> & Placed;
 
-export type MqttBridgeConfig = Omit<MqttKeys, 'will' | 'ssl' | 'forwards' | 'subscription' | 'maxSendQueueLen'> &
+export type MqttBridgeConfig = Omit<MqttKeys, 'will' | 'ssl' | 'forwards' | 'subscription'> &
   Placed & {
     readonly name: string;
-    /** null if it is not written: the default does not limit a queue on disk. */
-    readonly maxSendQueueLen: number | null;
     /** Set if the session at the remote is kept only because the bridge has a `clientid`. */
     readonly impliedSession?: true;
     readonly will: (Omit<WillKeys, 'properties'> & WillKeys['properties']) | null;

@@ -64,10 +64,10 @@ test('an entry of bridges.mqtt.nodes needs its server once it is switched on', (
 test.each([
   ['', null],
   ['max_send_queue_len = 1024', 1024],
-])('max_send_queue_len shows its default, which limits a queue on disk only if it is written: "%s"', (key, limit) => {
+])('max_send_queue_len shows a limit only if one is written: "%s"', (key, limit) => {
   const text = `bridges.mqtt.m { server = "mqtt-tcp://127.0.0.1:1"\n${key} }`;
   const { tree, config } = loadConfig({ text: { text, dialect: 'hocon' }, cwd: '/' });
-  expect(tree).toMatchObject({ bridges: { mqtt: { m: { max_send_queue_len: 1024 } } } });
+  expect(tree).toMatchObject({ bridges: { mqtt: { m: { max_send_queue_len: limit } } } });
   expect(config.bridges.mqtt[0].maxSendQueueLen).toBe(limit);
 });
 
@@ -76,7 +76,7 @@ test.each([
   ['persistence.path = "t.db"', 'max_send_queue_len = 1024, queue.max_count = 5000', 0],
   ['persistence.path = "t.db"', '', 0],
   ['', 'max_send_queue_len = 1024', 0],
-])('the shown default gets a warning where it would limit a queue on disk: %s, %s', (store, keys, count) => {
+])("NanoMQ's default gets a warning where it would limit a queue on disk: %s, %s", (store, keys, count) => {
   const text = `${store}\nbridges.mqtt.m { server = "mqtt-tcp://127.0.0.1:1"\n${keys} }`;
   const { warnings } = loadConfig({ text: { text, dialect: 'hocon' }, cwd: '/' });
   expect(warnings.filter((one) => JSON.stringify(one).includes('an outage keeps only 1024'))).toHaveLength(count);

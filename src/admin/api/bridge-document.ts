@@ -7,8 +7,6 @@ import { isObject } from '../http/answer.ts';
 /** Fields shown with a bridge that are not part of its block. */
 const SHOWN = new Set(['type', 'name', 'state', 'last_error']);
 
-const SEND_QUEUE_DEFAULT = 1024;
-
 /** Removes null members: like omitted ones, they mean the default. */
 function withoutNulls(value: Json): Json {
   if (Array.isArray(value)) return value.map(withoutNulls);
@@ -30,8 +28,6 @@ export function wantedBlock(document: JsonObject, enable: boolean, view: BridgeV
     const onlyShown =
       view === null ? key === 'type' || key === 'name' : SHOWN.has(key) || Object.hasOwn(view.status, key);
     if (value === null || (onlyShown && !(view !== null && Object.hasOwn(view.config, key)))) continue;
-    // GET shows the default. Written back, it would begin to limit a queue on disk.
-    if (key === 'max_send_queue_len' && value === SEND_QUEUE_DEFAULT && view?.config[key] === value) continue;
     block[key] = withoutNulls(value);
   }
   return block;

@@ -340,14 +340,14 @@ function checkKeptTag(rule: SubscriptionKeys, sink: Sink): void {
 // --- MQTT bridges
 // -----------------------------------------------------------------------------------------------------------
 
-/** What `check --print` shows for an absent max_send_queue_len; copied into a file, it becomes a limit. */
-const SHOWN_QUEUE_LENGTH = 1024;
+/** NanoMQ's default of max_send_queue_len. Files tend to spell it out without meaning to limit a queue on disk. */
+const USUAL_QUEUE_LENGTH = 1024;
 
 export function buildMqttBridges(root: CheckedRoot, persistent: boolean, sink: Sink): MqttBridgeConfig[] {
   return [...root.bridges.mqtt].map(([name, block]) => {
     const bridge = buildMqttBridge(name, block, sink);
-    if (persistent && bridge.maxSendQueueLen === SHOWN_QUEUE_LENGTH && (bridge.queue?.maxCount ?? null) === null) {
-      const text = `an outage keeps only ${SHOWN_QUEUE_LENGTH} messages; remove the key to keep what fits on the disk`;
+    if (persistent && bridge.maxSendQueueLen === USUAL_QUEUE_LENGTH && (bridge.queue?.maxCount ?? null) === null) {
+      const text = `an outage keeps only ${USUAL_QUEUE_LENGTH} messages; remove the key to keep what fits on the disk`;
       sink.doubt(block, 'max_send_queue_len', text);
     }
     return bridge;
@@ -372,7 +372,6 @@ export function buildMqttBridge(name: string, block: MqttKeys, sink: Sink): Mqtt
     ...own,
     name,
     enable: own.enable && !isQuic,
-    maxSendQueueLen: sink.written(block, 'max_send_queue_len') ? own.maxSendQueueLen : null,
     ...(own.preset === 'none' && sink.member(block, 'clean_start')?.implied ? { impliedSession: true } : {}),
     will: will === null ? null : mqttWill(will),
     tls: mqttTls(block, kind, sink),

@@ -470,7 +470,8 @@ const BRIDGE = block(
       when: ALWAYS,
     }),
     max_send_queue_len: int({
-      default: 1024,
+      default: null,
+      example: 1024,
       text:
         'Messages kept while the remote broker is unreachable. 0 = no limit. ' +
         'Absent = its share of the disk with persistence, otherwise a quarter of mqtt.memory_budget.',

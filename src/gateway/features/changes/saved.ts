@@ -25,7 +25,7 @@ export interface KeptStorage {
   /** Throws if the folder cannot be written. */
   write(write: KeptWrite): Promise<void>;
   /** What runs `tree` in place of `files`. Throws like loadConfig if that would not read back. */
-  standIn(files: Loaded, tree: Tree, loaded: Loaded): StandIn;
+  standIn(files: Loaded, tree: Tree): StandIn;
   /** Whether the files are still those that were not confirmed. May throw. */
   standsInFor(standIn: StandIn, files: Loaded): boolean;
   /** Throws like loadConfig. @param without keys that get their defaults */
@@ -78,15 +78,8 @@ export class KeptFiles implements KeptStorage {
     else await put(file, write.text);
   }
 
-  standIn(files: Loaded, tree: Tree, loaded: Loaded): StandIn {
-    const bridges = tree.bridges as Readonly<Record<string, Readonly<Record<string, Tree>>>>;
-    // A tree shows the default of max_send_queue_len. Read back as a written value, that would limit a queue on disk.
-    const written = loaded.config.bridges.mqtt.map((one) => [
-      one.name,
-      { ...bridges.mqtt[one.name], max_send_queue_len: one.maxSendQueueLen },
-    ]);
-    const mqtt = { ...bridges.mqtt, ...Object.fromEntries(written) };
-    const configuration = withUnits(ROOT, { ...tree, bridges: { ...bridges, mqtt } }, true);
+  standIn(files: Loaded, tree: Tree): StandIn {
+    const configuration = withUnits(ROOT, tree, true);
     const standIn = { digest: digestOf(files), configuration, version };
     this.load(standIn, files);
     return standIn;

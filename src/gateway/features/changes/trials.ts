@@ -468,7 +468,7 @@ export class Trials {
   }
 
   private standInFor(files: Loaded, { lasting }: Revision): StandIn {
-    return this.storage.standIn(files, this.asConfirmed(lasting), lasting);
+    return this.storage.standIn(files, this.asConfirmed(lasting));
   }
 
   /** The files as they are now; null if they are invalid. */
