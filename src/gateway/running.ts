@@ -67,7 +67,7 @@ export class RunningConfig implements Editor {
 
   constructor(loaded: Loaded, parts: RunningConfigParts) {
     const files = loaded.leftOut?.whole ?? loaded;
-    this.revision = { files, lasting: files, set: new Map(), edits: [], loaded };
+    this.revision = { afterRestart: files, set: new Map(), beforeEdits: files, edits: [], effective: loaded };
     this.started = loaded;
     this.parts = parts;
     this.keptFile = keptPath(loaded);
@@ -77,7 +77,7 @@ export class RunningConfig implements Editor {
   }
 
   get loaded(): Loaded {
-    return this.revision.loaded;
+    return this.revision.effective;
   }
 
   /** The configuration in force. null during a trial, and after a rollback while the files still have the change. */
@@ -142,8 +142,8 @@ export class RunningConfig implements Editor {
   }
 
   private unsettled(): UnsettledKeys {
-    const { set, edits, lasting, loaded } = this.revision;
-    const unkept = set.size + edits.length === 0 ? [] : changedKeys(lasting.tree, loaded.tree);
+    const { set, edits, afterRestart, effective } = this.revision;
+    const unkept = set.size + edits.length === 0 ? [] : changedKeys(afterRestart.tree, effective.tree);
     const [notKept, onTrial] = [unkept, this.changes?.onTrial() ?? []].map((keys) => keys.map(({ path }) => [...path]));
     return { not_kept: notKept, on_trial: onTrial };
   }
@@ -199,21 +199,24 @@ export class RunningConfig implements Editor {
    * Reads the files, and lays the keys and edits from run time over them. An edit of a bridge or rule is discarded if
    * that block has changed in the files. Applies nothing. Throws like loadConfig.
    */
-  read(set: Revision['set'], wanted: Revision['edits'], kept = this.revision.kept): Revision {
-    const files = this.parts.load(overridesOf(set), kept);
-    const edits = wanted.filter(({ path }) => same(valueAt(this.revision.files.tree, path), valueAt(files.tree, path)));
-    const lasting = set.size === 0 ? files : this.loadForRestart(files, kept);
+  read(set: Revision['set'], wanted: Revision['edits'], pendingText = this.revision.pendingText): Revision {
+    const beforeEdits = this.parts.load(overridesOf(set), pendingText);
+    const edits = wanted.filter(({ path }) =>
+      same(valueAt(this.revision.beforeEdits.tree, path), valueAt(beforeEdits.tree, path)),
+    );
+    const afterRestart = set.size === 0 ? beforeEdits : this.loadForRestart(beforeEdits, pendingText);
     // A gateway that has started without its plugins must admit nobody, since a plugin may be what checks logins.
-    const off = this.started.leftOut?.closing?.(files.tree) ?? [];
-    const allowed = off.length === 0 ? files : this.parts.load([...overridesOf(set), ...off], kept, files);
-    return { files, lasting, set, edits, kept, loaded: edits.reduce(edited, allowed) };
+    const off = this.started.leftOut?.closing?.(beforeEdits.tree) ?? [];
+    const allowed =
+      off.length === 0 ? beforeEdits : this.parts.load([...overridesOf(set), ...off], pendingText, beforeEdits);
+    return { beforeEdits, afterRestart, set, edits, pendingText, effective: edits.reduce(edited, allowed) };
   }
 
   /** Applies a revision and reports what that has done. A reload is also logged and counted. Never rejects. */
   async apply(next: Revision, options: ApplyOptions, decided?: Decided): Promise<ChangeResult> {
     const { log, lifecycle } = this.parts;
     const { reread, dryRun = false } = options;
-    const { loaded: before, files: filesBefore } = this.revision;
+    const { effective: before, beforeEdits: filesBefore } = this.revision;
     let effects: Effects;
     try {
       effects = await this.change(next, options, decided);
@@ -225,13 +228,13 @@ export class RunningConfig implements Editor {
     if (!reread) return { ok: true, report: { restarts, warnings: effects.warnings, ...isDry } };
     const warnings = [...warningsOf(filesBefore, next, options).map(formatProblem), ...effects.warnings];
     const report = {
-      changed: diffConfig(before, next.loaded).map(nameOf),
+      changed: diffConfig(before, next.effective).map(nameOf),
       restarts,
       usersAdded,
       usersRemoved,
       usersChanged,
       clientsDropped: Math.max(effects.clientsDropped, effects.disconnects.size),
-      needRestart: diffConfig(this.started, next.loaded).flatMap((change) => (change.restart ? nameOf(change) : [])),
+      needRestart: diffConfig(this.started, next.effective).flatMap((change) => (change.restart ? nameOf(change) : [])),
       failed: (dryRun ? [] : lifecycle().pending()).map(({ part }) => part),
     };
     if (!dryRun) {
@@ -268,14 +271,14 @@ export class RunningConfig implements Editor {
     const lifecycle = this.parts.lifecycle();
     const before = this.revision;
     try {
-      return await lifecycle.change(next.loaded, options, async () => {
+      return await lifecycle.change(next.effective, options, async () => {
         await decided?.();
         this.revision = next;
       });
     } catch (error) {
       if (error instanceof CommitError) {
         this.revision = before;
-        await lifecycle.change(before.loaded, { reread: false }).catch(() => {});
+        await lifecycle.change(before.effective, { reread: false }).catch(() => {});
       }
       throw error;
     } finally {
@@ -286,12 +289,12 @@ export class RunningConfig implements Editor {
   // ---- private
 
   /** The configuration that a restart would load, which lacks the keys that were set at run time. */
-  private loadForRestart(files: Loaded, kept: string | undefined): Loaded {
+  private loadForRestart(files: Loaded, pendingText: string | undefined): Loaded {
     try {
-      return this.parts.load([], kept, files);
+      return this.parts.load([], pendingText, files);
     } catch {
       // The files are valid only with the keys that were set.
-      return this.revision.lasting;
+      return this.revision.afterRestart;
     }
   }
 
@@ -318,15 +321,19 @@ export class RunningConfig implements Editor {
 }
 
 /** Only a reload says which values of the files are overridden: a request that sets a key means to override it. */
-function warningsOf(before: Loaded, { loaded, files, lasting, set }: Revision, { isReload }: ApplyOptions): Problem[] {
-  if (!isReload) return loaded.warnings.filter(({ kept }) => kept !== 'overridden');
+function warningsOf(
+  before: Loaded,
+  { effective, beforeEdits, afterRestart, set }: Revision,
+  { isReload }: ApplyOptions,
+): Problem[] {
+  if (!isReload) return effective.warnings.filter(({ kept }) => kept !== 'overridden');
   const unkept = [...set.keys()].flatMap((key) => {
     const path = key.split('.');
-    if (same(valueAt(files.tree, path), valueAt(lasting.tree, path))) return [];
+    if (same(valueAt(beforeEdits.tree, path), valueAt(afterRestart.tree, path))) return [];
     const message = `a value that was set at run time overrides this file until a restart or ${unsetCommand([path])}`;
-    return { at: { file: files.file ?? 'configuration', line: 0, column: 0 }, key, message };
+    return { at: { file: beforeEdits.file ?? 'configuration', line: 0, column: 0 }, key, message };
   });
-  return [...loaded.warnings, ...outlivedWarnings(before, files), ...unkept];
+  return [...effective.warnings, ...outlivedWarnings(before, beforeEdits), ...unkept];
 }
 
 function nameOf({ part, name }: Change): string {

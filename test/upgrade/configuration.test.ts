@@ -21,6 +21,7 @@ const hasNodes = ({ text }: Recorded): boolean => /\bnodes = /.test(text);
 /** These defaults have become "absent", which loses less or admits fewer. A written value still has to be the same. */
 const OLD_DEFAULTS: Readonly<Record<string, unknown>> = {
   max_mqueue_len: 1024,
+  max_send_queue_len: 1024,
   max_mqueue_bytes: 16 * 1024 * 1024,
   max_session_expiry: 7 * 86_400_000,
   fail_if_no_peer_cert: false,

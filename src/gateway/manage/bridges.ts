@@ -146,7 +146,7 @@ export class BridgesControl implements BridgeControl {
 
   written(ref: BridgeRef): JsonObject {
     const type = typeOf(ref);
-    const { writtenBridges } = this.editor.revision.files;
+    const { writtenBridges } = this.editor.revision.beforeEdits;
     const block = type === null ? null : blockOf(this.editor.loaded, type, ref.name);
     if (type === null || block === null) return {};
     const path = bridgePath(type, ref.name);

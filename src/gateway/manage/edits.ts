@@ -24,20 +24,20 @@ export interface Edit {
   readonly config: (config: Config) => Config;
 }
 
-/** A configuration, and what it is made of. */
+/** A configuration in its layers, from the bottom up. Each is the one before it, with one more kind of change. */
 export interface Revision {
-  /** The files with `set`. */
-  readonly files: Loaded;
-  /** The files without `set`: what a start would make of them. */
-  readonly lasting: Loaded;
+  /** Takes the place of 50-console.conf while that file lags behind: on trial, or on a full disk. */
+  readonly pendingText?: string;
+  /** The files, which include the kept changes. */
+  readonly afterRestart: Loaded;
   /** Keys set through REST; they override the files until the next restart. */
   readonly set: ReadonlyMap<string, string>;
-  /** At most one for each path. */
+  /** `afterRestart` with `set`. */
+  readonly beforeEdits: Loaded;
+  /** Not kept. At most one for each path. */
   readonly edits: readonly Edit[];
-  /** Takes the place of 50-console.conf while that file lags behind: on trial, or on a full disk. */
-  readonly kept?: string;
-  /** `files` with `edits`. */
-  readonly loaded: Loaded;
+  /** `beforeEdits` with `edits`: what the gateway runs. */
+  readonly effective: Loaded;
 }
 
 /** How an edit is written to tidegate.d. */
@@ -69,8 +69,8 @@ export interface Editor {
   edit(what: string, keep: boolean, caution: Caution, request: EditRequester): Promise<ChangeResult>;
   /** The document of the edit at this path; null if there is none. */
   documentAt(path: readonly string[]): BlockNode | null;
-  /** Its `files` also have the edits that were kept. */
-  readonly revision: Pick<Revision, 'files'>;
+  /** Its `beforeEdits` has the edits that were kept. */
+  readonly revision: Pick<Revision, 'beforeEdits'>;
 }
 
 /** As `--set` takes them. */

@@ -48,19 +48,19 @@ export function inventoryOf(
 
 /** What runs, and what the files name for the next start. If those are invalid, the text in force takes their place. */
 export function runningInventory(current: RunningConfig): GatewayInventory {
-  const { files, set, edits, loaded, kept } = current.revision;
+  const { pendingText, set, beforeEdits, edits, effective } = current.revision;
   const onDisk = current.onDisk();
   const { started } = current;
   // Of the configuration at the start, only the keys that require a restart are still in force.
-  const atStart = { ...loaded, config: { ...loaded.config, persistence: started.config.persistence } };
-  const inventory = inventoryOf([onDisk ?? loaded, loaded, atStart], process.cwd(), { env: process.env });
+  const atStart = { ...effective, config: { ...effective.config, persistence: started.config.persistence } };
+  const inventory = inventoryOf([onDisk ?? effective, effective, atStart], process.cwd(), { env: process.env });
   const unkept = [...set.keys(), ...edits.map(({ path }) => formatPath(path))];
   const omitted = [
     ...inventory.omitted,
     ...unkept.map((key) => `the change of ${key}, which was not kept`),
-    ...(kept === undefined ? [] : ['the change that is on trial']),
+    ...(pendingText === undefined ? [] : ['the change that is on trial']),
   ];
-  const { snapshot, files: names } = files.insteadOf ?? files;
+  const { snapshot, files: names } = beforeEdits.insteadOf ?? beforeEdits;
   const inForce = onDisk === null ? names.filter((name) => name !== current.keptFile) : [];
   const texts = inForce.flatMap((name) => {
     const bytes = snapshot?.once<Buffer | null>(name, () => null);

@@ -117,7 +117,7 @@ describe('/reload', () => {
     expect([status, json.code, json.data]).toEqual([
       200,
       209,
-      { failed: report.failed, need_restart: report.needRestart, needRestart: report.needRestart },
+      { failed: report.failed, need_restart: report.needRestart },
     ]);
     expect(json.message).toMatch(text);
   });

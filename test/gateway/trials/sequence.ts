@@ -178,7 +178,7 @@ export class Sequence {
         [this.told, asked, isOpen] = [applied, next, hasTrial];
       });
       const { started, revision } = this.running;
-      if (started.leftOut?.closing && revision.files.tree.plugins)
+      if (started.leftOut?.closing && revision.beforeEdits.tree.plugins)
         assert.deepEqual(admitted(this.running.tree), operatorsOf(this.running.tree), 'a change opens a closed box');
       if (isOpen && random.below(10) === 0) this.personEdits();
       if (!hasTrial && random.below(4) === 0) return this.reboot(false);
@@ -230,7 +230,7 @@ export class Sequence {
   private async clearWayBack(): Promise<void> {
     const { running, world } = this;
     const previous = running.trials.asked?.previous;
-    assert.ok(previous && (await world.whyNot(previous.loaded)), 'a trial outlasts its time');
+    assert.ok(previous && (await world.whyNot(previous.effective)), 'a trial outlasts its time');
     world.broken = this.note('broken', []);
     await running.wait(5000, 5000);
     assert.notEqual(running.trials.run.outcome, null, 'going back is not tried again');

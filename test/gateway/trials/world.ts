@@ -192,7 +192,7 @@ export class Process implements Current {
     const files = loaded.leftOut?.whole ?? loaded;
     this.world = world;
     this.started = loaded;
-    this.revision = { files, lasting: files, set: new Map(), edits: [], loaded };
+    this.revision = { afterRestart: files, set: new Map(), beforeEdits: files, edits: [], effective: loaded };
     const nothing = (): null => null;
     // Those whom the box refused before a change do not count against it.
     const baseline = () => ({ refuses: this.started.tree.plugins === 'refuses' });
@@ -214,18 +214,19 @@ export class Process implements Current {
   }
 
   get tree(): Tree {
-    return this.revision.loaded.tree;
+    return this.revision.effective.tree;
   }
 
-  read(set: Revision['set'], edits: Revision['edits'], kept = this.revision.kept): Revision {
+  read(set: Revision['set'], edits: Revision['edits'], kept = this.revision.pendingText): Revision {
     const files = this.world.loadKept(overridesOf(set), kept);
     const off = this.started.leftOut?.closing?.(files.tree) ?? [];
     const loaded = this.world.loadKept([...overridesOf(set), ...off], kept);
-    return { files, lasting: this.world.loadKept([], kept, files), set, edits, kept, loaded };
+    const afterRestart = this.world.loadKept([], kept, files);
+    return { pendingText: kept, afterRestart, set, beforeEdits: files, edits, effective: loaded };
   }
 
   async change(next: Revision, _?: unknown, decided?: () => Promise<void> | void): Promise<void> {
-    const problem = await this.world.whyNot(next.loaded);
+    const problem = await this.world.whyNot(next.effective);
     if (problem !== null) throw new Error(problem);
     await decided?.();
     this.revision = next;
@@ -244,7 +245,7 @@ export class Process implements Current {
     const { world, revision, trials } = this;
     const [entries, request] = [Object.entries(settings), requestOf(asking)];
     if (entries.length > 0 && trials.isUnconfirmed()) return false;
-    const kept = readKept('', revision.kept ?? world.disk.text);
+    const kept = readKept('', revision.pendingText ?? world.disk.text);
     let tree = isExact ? readKept('', '') : kept;
     const set = new Map(revision.set);
     for (const [key, value] of entries) {
@@ -252,13 +253,18 @@ export class Process implements Current {
       if (keep) tree = withNode(tree, key.split('.'), { ...textNode(String(value), tree.at), value });
       else set.set(key, String(value));
     }
-    const next = this.read(set, [], keep ? keptText(tree) : revision.kept);
+    const next = this.read(set, [], keep ? keptText(tree) : revision.pendingText);
     try {
       if (world.edit >= LOCKING_EDIT && entries.some(([key]) => key.startsWith(LOCK))) return false;
       if (isExact) checkRevocations(kept, revision, next, world.loadKept);
       trials.checkAddition(next);
       if (keep && request.by)
-        checkDeskWay(world.loadKept([], revision.kept).tree, next.lasting.tree, next.loaded.tree, request.by);
+        checkDeskWay(
+          world.loadKept([], revision.pendingText).tree,
+          next.afterRestart.tree,
+          next.effective.tree,
+          request.by,
+        );
     } catch {
       return false;
     }

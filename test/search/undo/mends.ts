@@ -412,9 +412,9 @@ export const MENDS: readonly Mend[] = [
   {
     fault: 'a password that was not kept outlives a start',
     folder: 'gateway/features/changes',
-    now: 'text: keeps ? next.kept : undefined',
+    now: 'text: keeps ? next.pendingText : undefined',
     before:
-      "text: keeps ? next.kept + [...next.set].map(([k, v]) => k + '=' + JSON.stringify(v) + '\\n').join('') : undefined",
+      "text: keeps ? next.pendingText + [...next.set].map(([k, v]) => k + '=' + JSON.stringify(v) + '\\n').join('') : undefined",
     tests: TRIALS,
   },
 ];

@@ -1,7 +1,8 @@
 // The way of every request that changes the configuration, after the model of A/B updates: the new configuration runs
 // on trial, and the last good one is kept until the new one has proved itself.
 //
-//   1. The request becomes a revision (proposals.ts). It must be allowed (limits.ts) and able to start (preflight.ts).
+//   1. The request becomes an intent (intents.ts), and that a revision (proposals.ts). It must be allowed (limits.ts)
+//      and able to start (preflight.ts).
 //   2. It is applied. That begins a trial (trials.ts) if it asks for one, and always if it came over a site's uplink.
 //   3. The trial passes when the site is healthy (sites/health.ts) and the request is confirmed: by its author, or else
 //      by the author's answer over the uplink. Only then is a change written to 50-console.conf (machine.ts).
@@ -23,11 +24,12 @@ import { type EditRequester, overridesOf, type Revision } from '../../manage/edi
 import { checkWritable, invalid, NotKept, unavailable } from '../../manage/kept.ts';
 import type { Review } from '../cuts/part.ts';
 import { checkDeskWay } from './desk-way.ts';
+import { editIntent, keysIntent, patchIntent, refuseIncomplete, type Values } from './intents.ts';
 import { checkAdminStays, checkLimits } from './limits.ts';
 import { isAmong, isLoginKey, revokedLogins, withLogins, withValuesOf } from './logins.ts';
 import { checkStart } from './preflight.ts';
 import { differencesOf, newWarningsOf } from './preview.ts';
-import { type Proposal, proposeEdit, proposeKeys, proposePatch, refuseIncomplete, type Values } from './proposals.ts';
+import { type Intent, type Proposal, propose } from './proposals.ts';
 import { KeptFiles } from './saved.ts';
 import { belongsTo, type ConfigTrial, type TrialRequest, takes } from './trial.ts';
 import { type ChangesParts, type Current, type TrialRun, Trials, trialRequest, UNCONFIRMED } from './trials.ts';
@@ -43,7 +45,8 @@ const UNSUPERVISED =
 
 interface Request {
   readonly caution: Caution;
-  readonly propose: () => Promise<Proposal | ChangeResult> | Proposal | ChangeResult;
+  /** Called once earlier changes are done; it may refuse. */
+  readonly intent: () => Promise<Intent | ChangeResult> | Intent | ChangeResult;
   /** If the files cannot be loaded for it, that counts as a failed reload. */
   readonly isReload?: boolean;
   readonly isRestart?: boolean;
@@ -64,8 +67,13 @@ export class ConfigChanges {
 
   /** Whether the running configuration is the one that a start would run. */
   get isConfirmed(): boolean {
-    const { kept, loaded } = this.current.revision;
-    return this.trials.asked === null && !this.trials.hasStandIn && kept === undefined && loaded.leftOut === undefined;
+    const { pendingText, effective } = this.current.revision;
+    return (
+      this.trials.asked === null &&
+      !this.trials.hasStandIn &&
+      pendingText === undefined &&
+      effective.leftOut === undefined
+    );
   }
 
   start(startParts: () => Promise<unknown>): Promise<void> {
@@ -92,55 +100,57 @@ export class ConfigChanges {
   /** The keys that the open trial would take back. */
   onTrial(): KeyChange[] {
     const previous = this.trials.asked?.previous as Revision | null | undefined;
-    return previous ? changedKeys(previous.loaded.tree, this.current.revision.loaded.tree) : [];
+    return previous ? changedKeys(previous.effective.tree, this.current.revision.effective.tree) : [];
   }
 
   /** @param isSignal files that were not confirmed are left alone */
   reload(caution: Caution, isSignal = false): Promise<ChangeResult> {
-    const { current } = this;
-    const read = (): Revision =>
-      isSignal && this.trials.isUnconfirmed() ? current.revision : current.read(current.revision.set, []);
-    return this.submit({ caution, isReload: true, isAct: !isSignal, propose: () => ({ next: read(), reread: true }) });
+    const { current, trials } = this;
+    const intent = (): Intent => {
+      const { set, edits } = current.revision;
+      return isSignal && trials.isUnconfirmed() ? { set, edits, isUnchanged: true } : { set, edits: [] };
+    };
+    return this.submit({ caution, isReload: true, isAct: !isSignal, intent });
   }
 
   async set(values: Values, keep: boolean, caution: Caution): Promise<ChangeResult> {
     const revoked = await this.current.mutex.run(() => this.revoke(values, keep, caution));
     if (revoked !== null) return revoked;
-    const propose = () => this.refusalOfFiles() ?? proposeKeys(this.current, this.parts.load, values, keep);
-    return this.submit({ caution, isReload: !keep, propose });
+    const intent = () => this.refusalOfFiles() ?? keysIntent(this.current, this.parts.load, values, keep);
+    return this.submit({ caution, isReload: !keep, intent });
   }
 
   edit(what: string, keep: boolean, caution: Caution, request: EditRequester): Promise<ChangeResult> {
-    const propose = (): Proposal | ChangeResult => {
-      const asked = request(this.current.revision.loaded);
+    const intent = (): Intent | ChangeResult => {
+      const asked = request(this.current.revision.effective);
       if ('ok' in asked) return asked;
       // A stand-in would not get the edit.
       if (keep && this.trials.hasStandIn) return invalid(UNCONFIRMED);
-      return proposeEdit(this.current, this.parts.load, asked, keep ? what : null);
+      return editIntent(this.current, this.parts.load, asked, keep ? what : null);
     };
-    return this.submit({ caution, propose });
+    return this.submit({ caution, intent });
   }
 
   async patch(patch: Tree, unset: readonly string[], caution: Caution): Promise<ChangeResult> {
     const { current, parts } = this;
     // Only one of the twins would get it, and a roll-out would take that for done.
     if (caution.by?.via === 'uplink' && parts.health()?.hasTwin) return unavailable(PHRASES.twin);
-    const propose = () => this.refusalOfFiles() ?? proposePatch(current, parts.load, patch, unset, caution);
-    return this.submit({ caution, propose });
+    const intent = () => this.refusalOfFiles() ?? patchIntent(current, parts.load, patch, unset, caution);
+    return this.submit({ caution, intent });
   }
 
   restart(caution: Caution): Promise<ChangeResult> {
     const { current, parts } = this;
-    const propose = (): Proposal | ChangeResult => {
+    const intent = (): Intent | ChangeResult => {
       if (parts.cluster !== undefined)
         return unavailable('with a standby, hand the broker over and restart the service');
       if (parts.host?.isSupervised !== true) return unavailable(UNSUPERVISED);
       const { set, edits } = current.revision;
       const unkept = [...set.keys(), ...edits.map(({ path }) => path.join('.'))];
       const warnings = unkept.length === 0 ? [] : [`the changes that were not kept end: ${unkept.join(' ')}`];
-      return this.refusalOfFiles() ?? { next: current.read(new Map(), []), reread: true, warnings };
+      return this.refusalOfFiles() ?? { set: new Map(), edits: [], warnings };
     };
-    return this.submit({ caution, isRestart: true, propose });
+    return this.submit({ caution, isRestart: true, intent });
   }
 
   /** Waits a moment for devices that are still on their way back. */
@@ -183,14 +193,16 @@ export class ConfigChanges {
     // The usual way explains what is wrong with the keys.
     const asked = await this.trials.logins.applied(overridesOf(set)).catch(() => null);
     if (asked === null) return null;
-    const paths = revokedLogins(revision.loaded.tree, withValuesOf(revision.loaded.tree, asked.tree, keys));
+    const paths = revokedLogins(revision.effective.tree, withValuesOf(revision.effective.tree, asked.tree, keys));
     if (!keys.every((key) => isAmong(key, paths))) return null;
-    const [files, loaded] = [revision.files, revision.loaded].map((one) => withLogins(one, asked, paths));
-    const next = { ...revision, set, files, loaded };
+    const [beforeEdits, effective] = [revision.beforeEdits, revision.effective].map((one) =>
+      withLogins(one, asked, paths),
+    );
+    const next = { ...revision, set, beforeEdits, effective };
     try {
       if (caution.by !== undefined && caution.by.via !== 'socket')
-        checkLimits(revision.loaded, loaded, keys, this.parts.load);
-      if (caution.by?.via === 'http') checkAdminStays(revision.loaded, asked);
+        checkLimits(revision.effective, effective, keys, this.parts.load);
+      if (caution.by?.via === 'http') checkAdminStays(revision.effective, asked);
     } catch (error) {
       return current.refuse(error, false);
     }
@@ -199,7 +211,7 @@ export class ConfigChanges {
 
   /** After a change: saves what it has taken away from console users, and adds that to its report. */
   private async withRevocations(before: Revision, result: ChangeResult, keep: boolean): Promise<ChangeResult> {
-    const paths = revokedLogins(before.loaded.tree, this.current.revision.loaded.tree);
+    const paths = revokedLogins(before.effective.tree, this.current.revision.effective.tree);
     if (!result.ok || paths.length === 0) return result;
     return { ok: true, report: { ...result.report, ...(await this.trials.logins.save(paths, keep)) } };
   }
@@ -245,26 +257,28 @@ export class ConfigChanges {
   private async perform(request: Request, confirmMs: number | undefined): Promise<ChangeResult> {
     const { current } = this;
     const { caution, isReload = false, isRestart = false } = request;
-    let proposal: Proposal | ChangeResult;
+    let proposal: Proposal;
     try {
-      proposal = await request.propose();
+      const intent = await request.intent();
+      if ('ok' in intent) return intent;
+      proposal = propose(current, this.parts.load, intent);
     } catch (error) {
       return current.refuse(error, isReload && caution.dryRun !== true);
     }
-    if ('ok' in proposal) return proposal;
     let review: Review;
     try {
       await this.check(proposal, request);
-      const { loaded, lasting } = proposal.next;
-      const starts = proposal.keeps === undefined ? undefined : ([current.revision.lasting, lasting] as const);
-      review = await this.parts.review(loaded, caution, isRestart, starts);
+      const { effective, afterRestart } = proposal.next;
+      const starts =
+        proposal.keeps === undefined ? undefined : ([current.revision.afterRestart, afterRestart] as const);
+      review = await this.parts.review(effective, caution, isRestart, starts);
     } catch (error) {
       return current.refuse(error, false);
     }
     const doubts = proposal.warnings ?? [];
     const warnings = [...doubts, ...review.warnings];
     proposal = { ...proposal, warnings, report: { ...proposal.report, ...review.report } };
-    const asked = trialRequest(caution, confirmMs, current.revision.loaded.config.remoteChanges.confirmWithinMs);
+    const asked = trialRequest(caution, confirmMs, current.revision.effective.config.remoteChanges.confirmWithinMs);
     if (caution.dryRun !== true && !isRestart) return this.apply(proposal, asked, request.isAct === true, doubts);
     const result = await this.dryRun(proposal, doubts);
     if (caution.dryRun === true || !result.ok) return result;
@@ -281,18 +295,18 @@ export class ConfigChanges {
     const { current } = this;
     const { revision, started, keptFile } = current;
     const { load } = this.parts;
-    if (isRestart) return checkStart(started, started, next.loaded);
+    if (isRestart) return checkStart(started, started, next.effective);
     this.trials.checkAddition(next);
     if (paths === undefined) return;
     // What a person has changed in the files meanwhile is not the request's doing.
-    const sides = [[reread ? this.reread().loaded : revision.loaded, next.loaded]];
-    refuseIncomplete(sides[0][0], next.loaded);
-    if (keeps !== undefined) sides.push([this.reread(true).loaded, load([], next.kept)]);
+    const sides = [[reread ? this.reread().effective : revision.effective, next.effective]];
+    refuseIncomplete(sides[0][0], next.effective);
+    if (keeps !== undefined) sides.push([this.reread(true).effective, load([], next.pendingText)]);
     if (by !== undefined && by.via !== 'socket')
       for (const [before, after] of sides) checkLimits(before, after, paths, load);
-    if (by?.via === 'http') checkAdminStays(sides[0][0], next.loaded);
+    if (by?.via === 'http') checkAdminStays(sides[0][0], next.effective);
     if (keeps === undefined || keptFile === null) return;
-    if (by?.via === 'uplink') checkDeskWay(sides[1][0].tree, sides[1][1].tree, next.loaded.tree, by);
+    if (by?.via === 'uplink') checkDeskWay(sides[1][0].tree, sides[1][1].tree, next.effective.tree, by);
     await checkWritable(keptFile).catch((error: unknown) => Promise.reject(new NotKept(error)));
     await checkStart(started, sides[1][0], sides[1][1]);
   }
@@ -312,12 +326,12 @@ export class ConfigChanges {
     { next, reread, paths, report, warnings: own = [] }: Proposal,
     doubts: readonly string[],
   ): Promise<ChangeResult> {
-    const before = this.current.revision.loaded;
+    const before = this.current.revision.effective;
     const result = await this.current.apply(next, { reread, dryRun: true, isReload: paths === undefined });
     if (!result.ok) return result;
     const warnings = [...warningsOf(result.report), ...own];
-    const newWarnings = [...doubts, ...newWarningsOf(before, next.loaded, warningsOf(result.report))];
-    const differences = differencesOf(before, next.loaded);
+    const newWarnings = [...doubts, ...newWarningsOf(before, next.effective, warningsOf(result.report))];
+    const differences = differencesOf(before, next.effective);
     return { ok: true, report: { ...result.report, ...report, warnings, newWarnings, differences } };
   }
 

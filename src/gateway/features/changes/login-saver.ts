@@ -29,7 +29,7 @@ export class LoginSaver {
   /** The files as they were last applied, so that an edit which somebody has begun changes nothing. Throws. */
   async applied(set: readonly string[]): Promise<Loaded> {
     await this.recorder.refresh();
-    return this.load(set, this.current.revision.kept ?? this.recorder.state.disk.text);
+    return this.load(set, this.current.revision.pendingText ?? this.recorder.state.disk.text);
   }
 
   /** Returns members for the report: `kept` if a file was written, `unsaved` if a restart would undo the change. */
@@ -51,29 +51,36 @@ export class LoginSaver {
 
   // ---- inside
 
-  private readonly load: LoadKept = (set, kept) => this.parts.load(set, kept, this.current.revision.files);
+  private readonly load: LoadKept = (set, pendingText) =>
+    this.parts.load(set, pendingText, this.current.revision.beforeEdits);
 
   private async write(paths: readonly Path[], isKept: boolean): Promise<void> {
     const { current, recorder } = this;
     const { revision, keptFile } = current;
     const { disk, trial } = recorder.state;
-    const saved = (text: string): string => savedLogins(text, revision.loaded.tree, paths, isKept, this.load);
+    const saved = (text: string): string => savedLogins(text, revision.effective.tree, paths, isKept, this.load);
     if (keptFile === null) {
-      if (isKept || readmitted(revision.lasting.tree, revision.loaded.tree, paths).length > 0) throw new Error(NO_FILE);
+      if (isKept || readmitted(revision.afterRestart.tree, revision.effective.tree, paths).length > 0)
+        throw new Error(NO_FILE);
       return;
     }
     const [text, confirmed] = [saved(disk.text), saved(confirmedText(disk))];
-    const [kept, keptBefore] = [revision.kept, trial?.previous?.kept].map((one) =>
+    const [pendingText, keptBefore] = [revision.pendingText, trial?.previous?.pendingText].map((one) =>
       one === undefined ? one : saved(one),
     );
     const files = this.standIn(disk, [text, confirmed], paths);
     await recorder.commit({ kind: 'revoked', text, confirmed, files });
-    if (trial?.previous) recorder.note({ kind: 'rebased', previous: { ...trial.previous, kept: keptBefore } });
-    const lasting = this.load([], kept ?? text);
+    if (trial?.previous) recorder.note({ kind: 'rebased', previous: { ...trial.previous, pendingText: keptBefore } });
+    const afterRestart = this.load([], pendingText ?? text);
     const isSaved = (key: Path): boolean =>
-      isAmong(key, paths) && same(valueAt(lasting.tree, key), valueAt(revision.loaded.tree, key));
+      isAmong(key, paths) && same(valueAt(afterRestart.tree, key), valueAt(revision.effective.tree, key));
     const set = new Map([...revision.set].filter(([key]) => !isSaved(key.split('.'))));
-    current.revision = { ...revision, kept, set, lasting: withLogins(revision.lasting, lasting, paths) };
+    current.revision = {
+      ...revision,
+      pendingText,
+      set,
+      afterRestart: withLogins(revision.afterRestart, afterRestart, paths),
+    };
     if (text !== disk.text) this.parts.log('warn', 'CFG-KEPT', { file: keptFile, what: 'a revoked console login' });
   }
 
@@ -84,7 +91,7 @@ export class LoginSaver {
   private standIn(disk: KeptDisk, texts: readonly string[], paths: readonly Path[]): StandIn | undefined {
     const { files } = disk.record;
     if (files === undefined) return undefined;
-    const [own, { tree }] = [files.configuration as Tree, this.current.revision.loaded];
+    const [own, { tree }] = [files.configuration as Tree, this.current.revision.effective];
     const configuration = withValuesOf(own, tree, readmitted(own, tree, paths));
     const digestWith = (text: string): string => digestOf(this.parts.load([], text));
     const meant = [disk.text, confirmedText(disk)].findIndex((text) => digestWith(text) === files.digest);
@@ -93,14 +100,14 @@ export class LoginSaver {
   }
 
   private unsaved(paths: readonly Path[], why: string): JsonObject {
-    const { lasting, loaded } = this.current.revision;
-    const users = lasting.config.httpServer?.users ?? [];
+    const { afterRestart, effective } = this.current.revision;
+    const users = afterRestart.config.httpServer?.users ?? [];
     const isBack = ({ username }: { readonly username: string }): boolean =>
-      readmitted(lasting.tree, loaded.tree, paths).some((path) =>
-        [path[2], valueAt(lasting.tree, path)].includes(username),
+      readmitted(afterRestart.tree, effective.tree, paths).some((path) =>
+        [path[2], valueAt(afterRestart.tree, path)].includes(username),
       );
     const places = new Set(users.filter(isBack).map(({ source }) => source.file));
-    const place = [...places].join(' and ') || (lasting.file ?? 'the configuration');
+    const place = [...places].join(' and ') || (afterRestart.file ?? 'the configuration');
     const advice = `the change is in force, but a restart would undo it, so make it in ${place} too`;
     const unsaved = `${advice}; it cannot be saved: ${why}`;
     this.parts.log('error', 'CFG-UNSAVED', { error: unsaved });

@@ -96,14 +96,14 @@ export function withLogins(loaded: Loaded, source: Loaded, paths: readonly Path[
 export function withoutRevoked(old: Revision, running: Revision, paths: readonly Path[]): Revision {
   const mend = (loaded: Loaded, source: Loaded): Loaded =>
     withLogins(loaded, source, readmitted(loaded.tree, source.tree, paths));
-  const lost = readmitted(old.loaded.tree, running.loaded.tree, paths);
+  const lost = readmitted(old.effective.tree, running.effective.tree, paths);
   const isLost = ([key]: readonly [string, string]): boolean => isAmong(key.split('.'), lost);
   return {
     ...old,
     set: new Map([...[...old.set].filter((entry) => !isLost(entry)), ...[...running.set].filter(isLost)]),
-    files: mend(old.files, running.loaded),
-    loaded: mend(old.loaded, running.loaded),
-    lasting: mend(old.lasting, running.lasting),
+    beforeEdits: mend(old.beforeEdits, running.effective),
+    effective: mend(old.effective, running.effective),
+    afterRestart: mend(old.afterRestart, running.afterRestart),
   };
 }
 

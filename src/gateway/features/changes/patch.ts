@@ -48,7 +48,7 @@ export interface PatchedTree {
 /** Throws if the result is not a valid configuration, or if a key of the patch would have no effect. */
 export async function patched(
   kept: BlockNode,
-  running: Revision,
+  revision: Revision,
   patch: Tree,
   unset: readonly string[],
   load: LoadKept,
@@ -62,15 +62,16 @@ export async function patched(
   let tree = kept;
   for (const key of unset) {
     const path = pathOf(key);
-    if (isChanged(path, kept, running)) paths.push(path);
+    if (isChanged(path, kept, revision)) paths.push(path);
     else missing.push(key);
     tree = withoutNode(tree, path);
   }
-  const trees = [running.loaded.tree, keptOutcome(keptText(kept), load) ?? running.loaded.tree];
+  const trees = [revision.effective.tree, keptOutcome(keptText(kept), load) ?? revision.effective.tree];
   const leaves = asked.filter(({ path, node }) => {
     if (!isNull(node) || nodeAt(kept, path) || trees.some((one) => valueAt(one, path) !== undefined)) return true;
     // In a block that is switched off, every key has its default.
-    if (!path.some((_, i) => valueAt(running.loaded.tree, path.slice(0, i)) === null)) missing.push(formatPath(path));
+    if (!path.some((_, i) => valueAt(revision.effective.tree, path.slice(0, i)) === null))
+      missing.push(formatPath(path));
     return false;
   });
   for (const { path, node } of leaves) {
@@ -115,9 +116,9 @@ function removedLogins(list: Path, kept: BlockNode, before: Tree, after: Tree): 
 }
 
 /** The patch as the whole of the kept changes. A renewed certificate stays for as long as its key takes one. */
-export async function replaced(kept: BlockNode, running: Revision, patch: Tree, load: LoadKept): Promise<PatchedTree> {
+export async function replaced(kept: BlockNode, revision: Revision, patch: Tree, load: LoadKept): Promise<PatchedTree> {
   const empty = blockNode(kept.at);
-  const asked = Object.keys(patch).length === 0 ? null : await patched(empty, running, patch, [], load);
+  const asked = Object.keys(patch).length === 0 ? null : await patched(empty, revision, patch, [], load);
   let tree = asked?.tree ?? empty;
   // A removal is kept even where there is nothing to remove, so that all sites have the same changes.
   for (const { path, node } of leavesOf(toNode(patch, '', 0, new Sink())))
@@ -133,12 +134,12 @@ export async function replaced(kept: BlockNode, running: Revision, patch: Tree, 
 }
 
 /** Throws if new kept changes could undo a revocation. A timer may have sent them, so they prove no intent. */
-export function checkRevocations(kept: BlockNode, running: Revision, next: Revision, load: LoadKept): void {
-  const lasting = load([], keptText(kept)).tree;
-  const unkept = [...running.set.keys()].map((name) => name.split('.'));
+export function checkRevocations(kept: BlockNode, revision: Revision, next: Revision, load: LoadKept): void {
+  const afterRestart = load([], keptText(kept)).tree;
+  const unkept = [...revision.set.keys()].map((name) => name.split('.'));
   const undone = [
-    ...leavesOf(kept).flatMap(({ path }) => (mayReadmit(path, lasting, next.lasting.tree) ? [path] : [])),
-    ...unkept.filter((path) => mayReadmit(path, running.files.tree, next.files.tree)),
+    ...leavesOf(kept).flatMap(({ path }) => (mayReadmit(path, afterRestart, next.afterRestart.tree) ? [path] : [])),
+    ...unkept.filter((path) => mayReadmit(path, revision.beforeEdits.tree, next.beforeEdits.tree)),
   ];
   if (undone.length > 0) throw new Error(readmissionText(undone.map(formatPath)));
 }

@@ -1,21 +1,12 @@
-// Turns a request into the revision that it asks for: keys that are set, an edit of a bridge or rule, or a patch. A
-// change that is to be kept comes with the new text of 50-console.conf, and only if the files then really have it.
-// Changes and writes nothing. Every function throws like loadConfig, or with the reason for a refusal.
-import type { Caution, JsonObject } from '../../../admin/admin.ts';
-import { phrase } from '../../../base/text/phrases.ts';
-import type { Loaded, Tree } from '../../../config/config.ts';
-import { hidesFiles, keptText, readKept, same, valueAt } from '../../../config/keep.ts';
-import { keptForm } from '../../../config/kept-digest.ts';
-import { diffConfig } from '../../../config/reload.ts';
-import { REMOVED_BLOCK } from '../../../config/resets.ts';
-import { type BlockNode, formatPath, withNode } from '../../../config/text/node.ts';
-import { typedNode } from '../../../config/typed-value.ts';
-import { type EditRequest, edited, overridesOf, type Revision } from '../../manage/edits.ts';
+// Makes the revision that a request asks for (intents.ts). A change that is to be kept comes with the new text of
+// 50-console.conf, and only if the files then really have it. Changes and writes nothing.
+import type { JsonObject } from '../../../admin/admin.ts';
+import type { Loaded } from '../../../config/config.ts';
+import { keptText } from '../../../config/keep.ts';
+import type { BlockNode } from '../../../config/text/node.ts';
+import { type Edit, edited, overridesOf, type Revision } from '../../manage/edits.ts';
 import type { LoadKept } from '../../manage/kept.ts';
-import { checkRevocations, keptOutcome, overlap, patched, refuseLocked, replaced } from './patch.ts';
-import { openedFor } from './removed-blocks.ts';
 
-const OVERRULED = 'the environment, --set or a later file of tidegate.d overrides it: it would not survive a restart';
 export const NO_FILE = 'changes can be kept only by a gateway that was started with a configuration file';
 
 export interface Proposal {
@@ -24,7 +15,7 @@ export interface Proposal {
   readonly reread: boolean;
   /** The keys that the request sets by name. Absent if it only applies the files. */
   readonly paths?: readonly (readonly string[])[];
-  /** What is logged when `next.kept` is written; absent if nothing is to be kept. */
+  /** What is logged when `next.pendingText` is written; absent if nothing is to be kept. */
   readonly keeps?: string;
   /** For its report. */
   readonly warnings?: readonly string[];
@@ -32,116 +23,48 @@ export interface Proposal {
   readonly report?: JsonObject;
 }
 
-export type Values = ReadonlyMap<string, string | number | boolean>;
+/** A request, as the new state of each layer above the files. `set` and `edits` are the changes that are not kept. */
+export interface Intent extends Pick<Revision, 'set' | 'edits'>, Omit<Proposal, 'next' | 'reread'> {
+  /** The new contents of 50-console.conf; absent if they stay. */
+  readonly keptTree?: BlockNode;
+  /** Throws unless the change is in what a start would load with `keptTree`. */
+  readonly verify?: (fromDisk: Loaded) => void;
+  /** Set if only one block changes. The files are then taken as they were, so that nothing else does. */
+  readonly edit?: () => Edit;
+  /** The present revision is applied again, whatever the files say now. */
+  readonly isUnchanged?: boolean;
+  /** What can only be said of the finished revision. May refuse it. */
+  readonly assess?: (next: Revision) => Pick<Proposal, 'keeps' | 'report'>;
+}
 
 /** The running configuration, as far as it is needed here. */
 export interface Proposing {
   readonly revision: Revision;
   readonly keptFile: string | null;
-  read(set: Revision['set'], edits: Revision['edits'], kept?: string): Revision;
+  read(set: Revision['set'], edits: Revision['edits'], pendingText?: string): Revision;
 }
 
-export function proposeKeys(current: Proposing, load: LoadKept, values: Values, keep: boolean): Proposal {
+/** Throws like loadConfig, or with the reason for a refusal. */
+export function propose(current: Proposing, load: LoadKept, intent: Intent): Proposal {
+  const { set, edits, keptTree, verify, edit, isUnchanged, assess, ...told } = intent;
   const { revision } = current;
-  const texts = new Map([...values].map(([name, value]) => [name, String(value)]));
-  const paths = [...texts.keys()].map((name) => name.split('.'));
-  if (!keep) {
-    const next = current.read(new Map([...revision.set, ...texts]), revision.edits);
-    return { next, reread: true, paths };
+  const pendingText = keptTree === undefined ? revision.pendingText : keptText(keptTree);
+  verify?.(load([], pendingText));
+  let next: Revision;
+  if (edit === undefined) next = isUnchanged ? revision : current.read(set, edits, pendingText);
+  else {
+    const layers = keptTree === undefined ? revision : overSameFiles(revision, load, set, pendingText);
+    next = { ...layers, set, edits, pendingText, effective: edited(revision.effective, edit()) };
   }
-  let tree = keptTree(current);
-  for (const [name, text] of texts) {
-    const path = name.split('.');
-    tree = withNode(openedFor(tree, path, load), path, typedNode(path, text, tree.at));
-  }
-  const kept = keptText(tree);
-  const written = load([], kept);
-  refuseLocked(written, paths);
-  // In the kept file, the switch of a removed or unknown bridge passes for a leftover.
-  const isLeftover = (path: string[]): boolean => path.at(-1) === 'enable' && valueAt(written.tree, path) === undefined;
-  if (paths.some((path) => hidesFiles(tree, path) && isLeftover(path))) throw new Error(REMOVED_BLOCK);
-  const asked = load(overridesOf(texts), kept);
-  refuseIncomplete(written, asked);
-  if (!same(written.tree, asked.tree)) throw new Error(OVERRULED);
-  // Keys that are written to the file no longer need their run-time overrides.
-  const set = new Map([...revision.set].filter(([name]) => !texts.has(name)));
-  return { next: current.read(set, revision.edits, kept), reread: true, paths, keeps: [...texts.keys()].join(' ') };
+  return { ...told, next, reread: edit === undefined, ...assess?.(next) };
 }
 
-/** @param keeps what to log if it is to be kept; null = it is not */
-export function proposeEdit(current: Proposing, load: LoadKept, request: EditRequest, keeps: string | null): Proposal {
-  const { revision } = current;
-  const { edit, plan } = request;
-  const known = revision.loaded.warnings.filter(({ key }) => key.startsWith(`${formatPath(edit.path)}.`));
-  const warnings = (request.warnings ?? []).filter((line) => !known.some(({ message }) => line.endsWith(message)));
-  const edits = revision.edits.filter(({ path }) => !same(path, edit.path));
-  const common = { reread: false, paths: [], warnings };
-  if (keeps === null)
-    return {
-      ...common,
-      next: { ...revision, edits: [...edits, edit], loaded: edited(revision.loaded, edit) },
-    };
-  const tree = edit.block === null ? keptTree(current) : openedFor(keptTree(current), edit.path, load);
-  const planned = plan(tree, (set, kept = revision.kept) => load(set, kept));
-  const kept = keptText(planned.tree);
-  const written = load([], kept);
-  if (!planned.holds(written)) {
-    refuseLocked(written, [edit.path]);
-    throw new Error(OVERRULED);
-  }
-  const set = new Map([...revision.set].filter(([name]) => !overlap(name.split('.'), edit.path)));
-  const files = load(overridesOf(set), kept, revision.files);
-  const lasting = set.size === 0 ? files : load([], kept, revision.files);
-  const loaded = edited(revision.loaded, planned.edit?.(written) ?? edit);
-  const { note } = planned;
-  return {
-    ...common,
-    next: { files, lasting, set, edits, kept, loaded },
-    keeps,
-    report: note === undefined ? {} : { note },
-  };
-}
-
-export async function proposePatch(
-  current: Proposing,
+function overSameFiles(
+  { beforeEdits: files }: Revision,
   load: LoadKept,
-  patch: Tree,
-  unset: readonly string[],
-  { dryRun = false, exact = false }: Caution,
-): Promise<Proposal> {
-  const { revision } = current;
-  const { tree, paths, missing } = exact
-    ? await replaced(keptTree(current), revision, patch, load)
-    : await patched(keptTree(current), revision, patch, unset, load);
-  const isLeft = (path: readonly string[]): boolean => !paths.some((other) => overlap(path, other));
-  const set = new Map([...revision.set].filter(([name]) => isLeft(name.split('.'))));
-  const edits = revision.edits.filter(({ path }) => isLeft(path));
-  if (paths.length === 0 && missing.length > 0 && !dryRun)
-    throw new Error(
-      missing
-        .map((name) => (unset.includes(name) ? phrase('notChanged', { name }) : phrase('notThere', { name })))
-        .join('; '),
-    );
-  const kept = keptText(tree);
-  const next = current.read(set, edits, kept);
-  if (exact) checkRevocations(keptTree(current), revision, next, load);
-  const upToDate = kept === keptText(keptTree(current)) || same(keptOutcome(revision.kept, load), load([], kept).tree);
-  // A kept key that has the value of the file still hides a later edit of that file.
-  const isExact = !exact || keptForm(keptTree(current)) === keptForm(readKept('', kept));
-  const isDone = upToDate && isExact && diffConfig(revision.loaded, next.loaded).length === 0;
-  const report = { ...(dryRun ? { upToDate: isDone } : {}), ...(missing.length > 0 ? { missing } : {}) };
-  return { next, reread: true, paths, keeps: dryRun && isDone ? undefined : paths.map(formatPath).join(' '), report };
-}
-
-/** A request that switches off a misspelt name must fail, because the block that it meant is still on. */
-export function refuseIncomplete(before: Loaded, after: Loaded): void {
-  const keysOf = ({ warnings }: Loaded): string[] => warnings.flatMap(({ incomplete, key }) => (incomplete ? key : []));
-  const known = keysOf(before);
-  const added = keysOf(after).find((key) => !known.includes(key));
-  if (added !== undefined) throw new Error(`${added}: there is no complete block of this name to switch off`);
-}
-
-function keptTree({ keptFile, revision }: Proposing): BlockNode {
-  if (keptFile === null) throw new Error(NO_FILE);
-  return readKept(keptFile, revision.kept);
+  set: Revision['set'],
+  pendingText: string | undefined,
+): Pick<Revision, 'afterRestart' | 'beforeEdits'> {
+  const beforeEdits = load(overridesOf(set), pendingText, files);
+  return { beforeEdits, afterRestart: set.size === 0 ? beforeEdits : load([], pendingText, files) };
 }

@@ -129,7 +129,7 @@ export class Trials {
 
   /** Whether those files are still as they were. */
   isUnconfirmed(): boolean {
-    const files = this.hasStandIn ? this.filesWith(this.current.revision.kept) : null;
+    const files = this.hasStandIn ? this.filesWith(this.current.revision.pendingText) : null;
     return files !== null && digestOf(files) === this.recorder.state.disk.record.files?.digest;
   }
 
@@ -138,8 +138,8 @@ export class Trials {
     const { loss } = this.recorder.state.disk.record;
     const { revision, started } = this.current;
     // A reload does not bring back a key that requires a restart.
-    const isLacking = started.leftOut && !same(this.asStarted(revision.loaded), revision.loaded.tree);
-    const { leftOut } = isLacking ? started : revision.loaded;
+    const isLacking = started.leftOut && !same(this.asStarted(revision.effective), revision.effective.tree);
+    const { leftOut } = isLacking ? started : revision.effective;
     return [
       ...(loss === undefined ? [] : [`it has started with its last good configuration: ${loss}`]),
       ...(leftOut === undefined ? [] : [leftOut.problem]),
@@ -179,9 +179,9 @@ export class Trials {
     if (!isAsked && !current.started.insteadOf && !current.started.leftOut) {
       const loaded = inForce(current.started, record, storage);
       current.started = loaded;
-      current.revision = { ...current.revision, files: loaded, lasting: loaded, loaded };
+      current.revision = { ...current.revision, afterRestart: loaded, beforeEdits: loaded, effective: loaded };
     }
-    current.revision = { ...current.revision, kept: fallback?.kept };
+    current.revision = { ...current.revision, pendingText: fallback?.kept };
     await startParts();
     const { insteadOf, leftOut, config } = current.started;
     const standIn = insteadOf && this.standInFor(insteadOf, current.revision);
@@ -230,7 +230,8 @@ export class Trials {
     if (!result.ok) {
       recorder.state = { ...recorder.state, disk, trial };
       if (trial !== null && isNew) this.withdraw();
-      else if (trial === null && keeps !== undefined) current.revision = { ...current.revision, kept: disk.text };
+      else if (trial === null && keeps !== undefined)
+        current.revision = { ...current.revision, pendingText: disk.text };
     } else if (next !== before) {
       const logKept = () => keeps !== undefined && log('warn', 'CFG-KEPT', { file: current.keptFile, what: keeps });
       if (trial === null) logKept();
@@ -253,12 +254,12 @@ export class Trials {
     recorder.note({ kind: 'changed', request: asked, isAct: false, nowMs: clock.mono() });
     const { request, previous } = this.open as ConfigTrial<Revision>;
     const { disk } = recorder.state;
-    const differs = previous === null || !same(this.asConfirmed(previous.lasting), next.loaded.tree);
+    const differs = previous === null || !same(this.asConfirmed(previous.afterRestart), next.effective.tree);
     try {
       if (request.needsConfirmation || (request.by?.via === 'uplink' && differs)) {
         const terms = { baseline: this.watch?.baseline ?? null, allowLockout: request.allowLockout, trial: request };
         const files = previous === null ? disk.record.files : this.standInOf(previous, confirmedText(disk), true);
-        await recorder.commit({ kind: 'restarting', text: next.kept, files, terms });
+        await recorder.commit({ kind: 'restarting', text: next.pendingText, files, terms });
       }
     } catch (error) {
       if (isNew) this.withdraw();
@@ -273,9 +274,9 @@ export class Trials {
   /** Throws if a further change would hide from the open trial what its kept changes do to the desk. */
   checkAddition(next: Revision): void {
     const { asked, current } = this;
-    if (asked?.request.by?.via !== 'uplink' || next.kept === undefined) return;
-    const confirmed = asked.previous?.lasting ?? current.started;
-    checkDeskWay(confirmed.tree, next.lasting.tree, next.loaded.tree, asked.request.by);
+    if (asked?.request.by?.via !== 'uplink' || next.pendingText === undefined) return;
+    const confirmed = asked.previous?.afterRestart ?? current.started;
+    checkDeskWay(confirmed.tree, next.afterRestart.tree, next.effective.tree, asked.request.by);
   }
 
   /** While this is set, a healthy trial passes. */
@@ -314,7 +315,7 @@ export class Trials {
       return invalid(error);
     }
     try {
-      if (previous !== null && hasReadFiles) files = this.standInOf(previous, previous.kept);
+      if (previous !== null && hasReadFiles) files = this.standInOf(previous, previous.pendingText);
     } catch {
       // guard() has warned of it.
     }
@@ -402,7 +403,7 @@ export class Trials {
   private async pass(): Promise<void> {
     const { revision } = this.current;
     const { previous, request, isUnasked, hasReadFiles, isAct } = this.open as ConfigTrial<Revision>;
-    const keeps = revision.kept !== undefined && revision.kept !== previous?.kept;
+    const keeps = revision.pendingText !== undefined && revision.pendingText !== previous?.pendingText;
     try {
       await this.confirm(revision, keeps && !isUnasked, hasReadFiles, isAct, request.allowLockout);
     } catch (error) {
@@ -420,7 +421,13 @@ export class Trials {
     // A standby has no uplink, and that is not its fault.
     const baseline = keeps && cluster === undefined ? (health()?.baseline() ?? null) : null;
     const terms: StartTerms = { baseline, allowLockout };
-    return this.recorder.commit({ kind: 'confirmed', text: keeps ? next.kept : undefined, terms, hasReadFiles, isAct });
+    return this.recorder.commit({
+      kind: 'confirmed',
+      text: keeps ? next.pendingText : undefined,
+      terms,
+      hasReadFiles,
+      isAct,
+    });
   }
 
   /** Makes a restart go back, should a person's files be part of the trial. Returns a warning if it cannot. */
@@ -429,7 +436,7 @@ export class Trials {
     let { files } = recorder.state.disk.record;
     let error: unknown = null;
     try {
-      if (previous !== null) files = this.standInOf(previous, previous.kept);
+      if (previous !== null) files = this.standInOf(previous, previous.pendingText);
     } catch (cause) {
       error = new NotKept(cause);
     }
@@ -463,12 +470,12 @@ export class Trials {
   private standInOf(previous: Revision, kept: string | undefined, isRestart = false): StandIn | undefined {
     const files = this.filesWith(kept);
     if (files === null) return this.recorder.state.disk.record.files;
-    const wanted = isRestart ? this.asConfirmed(previous.lasting) : previous.lasting.tree;
+    const wanted = isRestart ? this.asConfirmed(previous.afterRestart) : previous.afterRestart.tree;
     return same(files.tree, wanted) ? undefined : this.standInFor(files, previous);
   }
 
-  private standInFor(files: Loaded, { lasting }: Revision): StandIn {
-    return this.storage.standIn(files, this.asConfirmed(lasting));
+  private standInFor(files: Loaded, { afterRestart }: Revision): StandIn {
+    return this.storage.standIn(files, this.asConfirmed(afterRestart));
   }
 
   /** The files as they are now; null if they are invalid. */
@@ -488,27 +495,29 @@ export class Trials {
   }
 
   /** The same, but plugins that were kept stay although they do not run yet. */
-  private asConfirmed(lasting: Loaded): Tree {
+  private asConfirmed(afterRestart: Loaded): Tree {
     const waits = this.recorder.state.disk.record.kept?.hasNewPlugins ?? this.current.started.leftOut?.closing;
-    return waits ? withValue(this.asStarted(lasting), ['plugins'], lasting.tree.plugins) : this.asStarted(lasting);
+    return waits
+      ? withValue(this.asStarted(afterRestart), ['plugins'], afterRestart.tree.plugins)
+      : this.asStarted(afterRestart);
   }
 
   /** Brings the disk in line with what runs, and what runs with what was kept: now, or as soon as that is possible. */
   private async settle(isRetry = false): Promise<void> {
     const { current, recorder } = this;
     const lags = recorder.lags && (await recorder.flush()) !== null;
-    const { files, edits, loaded } = current.revision;
-    if (isRetry && this.open === null && canHeal(loaded)) {
-      const whole = { ...current.revision, loaded: edits.reduce(edited, files) };
+    const { beforeEdits, edits, effective } = current.revision;
+    if (isRetry && this.open === null && canHeal(effective)) {
+      const whole = { ...current.revision, effective: edits.reduce(edited, beforeEdits) };
       // The fault goes on saying why it fails.
       await current.change(whole, { reread: true }).then(
         () => Object.assign(current.ok, { value: 1 }),
         () => {},
       );
     }
-    if (!lags && this.asked === null) current.revision = { ...current.revision, kept: undefined };
+    if (!lags && this.asked === null) current.revision = { ...current.revision, pendingText: undefined };
     this.retrying?.cancel();
-    if (!lags && !canHeal(current.revision.loaded)) return;
+    if (!lags && !canHeal(current.revision.effective)) return;
     this.retrying = this.parts.clock.after(RETRY_MS, () => {
       if (this.parts.ready()) void current.mutex.run(() => this.settle(true));
     });

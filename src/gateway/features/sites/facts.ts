@@ -94,7 +94,7 @@ export class SiteFacts {
     if (this.kept?.revision === revision) return this.kept.digest;
     let digest: string | undefined;
     try {
-      if (keptFile !== null) digest = keptDigest(readKept(keptFile, revision.kept));
+      if (keptFile !== null) digest = keptDigest(readKept(keptFile, revision.pendingText));
     } catch {
       // A file that a person has filled with references cannot be compared.
     }
