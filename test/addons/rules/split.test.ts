@@ -200,7 +200,6 @@ test('any messages give the results of a model that treats each item as a messag
       for (const [key, item] of Object.entries(payload)) {
         const name = `out/${topic}/${key}`;
         if (has.where && typeof item === 'string') errors++;
-        else if (has.where && Number(item) < 0) last.delete(name);
         if (has.where && !(typeof item === 'number' && item >= 0)) continue;
         if (has.changed && last.get(name) === item) continue;
         last.set(name, item);

@@ -257,7 +257,7 @@ test.each([
 ])(
   'a backup of %s is restored without its variables and --set, also one table beside a damaged store',
   async (_, age) => {
-    const plant = await Plant.create(`${CONF}mine.text = \${PW}`, { PW: 'x' });
+    const plant = await Plant.create(`${CONF}variables.text = \${PW}`, { PW: 'x' });
     await plant.start();
     await plant.gateway.stop();
     plant.write('users', '');
