@@ -44,7 +44,7 @@ const HINTS: ReadonlyMap<unknown, string> = new Map([
   ['tls-truncated', DISTRUST],
   ['ws-http', 'this port expects WebSocket, but the peer does not use it, or only one side uses TLS'],
   ['ws-subprotocol', 'the peer must ask for a WebSocket subprotocol that the listener speaks, such as mqtt'],
-  ['ws-origin', 'add the page to origins of the listener; origins = "*" admits every page'],
+  ['ws-origin', 'add the page to origins, or let a web server send X-Forwarded-For; origins = "*" admits every page'],
   ['proxy-header', 'the listener has proxy_protocol, but the peer sends no valid header'],
   ['proxy-untrusted', 'add the address of the load balancer to proxy_protocol_from'],
 ]);

@@ -42,8 +42,6 @@ export const MQTT_SUBPROTOCOLS: readonly string[] = ['mqtt', 'mqttv3.1'];
 /** Maximum size of the request headers; must fit a browser's cookies. */
 const HEAD_BYTES = 16_384;
 
-const ORIGIN_HINT = 'add the page to origins, or let a web server in front send X-Forwarded-For';
-
 const STATUS_TEXTS = {
   400: 'Bad Request',
   403: 'Forbidden',
@@ -132,7 +130,7 @@ class WsListener implements Listener {
     const key = keyOf(request);
     if (pending === undefined || pending.handshake.over || !socket.readable || !socket.writable) socket.destroy();
     else if (!this.isPath(request)) this.answer(socket, 404, 'ws-path', this.pathHint());
-    else if (!this.isOrigin(request)) this.answer(socket, 403, 'ws-origin', ORIGIN_HINT);
+    else if (!this.isOrigin(request)) this.answer(socket, 403, 'ws-origin');
     else if (subprotocol === undefined)
       this.answer(socket, 400, 'ws-subprotocol', this.options.subprotocolHint?.(offeredBy(request)));
     else if (key === null) this.answer(socket, 400, 'ws-upgrade');
