@@ -23,7 +23,7 @@ test('an upgrade checks the files as the running service reads them, and fails r
   for (const [name, text] of Object.entries(tools))
     writeFileSync(`${bin}/${name}`, `#!/bin/sh\n${text}\n`, { mode: 0o755 });
   const env = { PATH: `${bin}:${process.env.PATH}` };
-  const upgrade = () => spawnSync('sh', [SCRIPT, 'configure', '1.4.0'], { env, encoding: 'utf8' });
+  const upgrade = () => spawnSync('bash', [SCRIPT, 'configure', '1.4.0'], { env, encoding: 'utf8' });
 
   expect(upgrade()).toMatchObject({ status: 0, stdout: expect.stringContaining('kill.conf: ok') });
 
