@@ -2,7 +2,7 @@
 // the block before it is read, so that checks, `check --print` and REST see the effective values.
 // Sources: docs/guides/ekuiper-neuron.md (eKuiper, Neuron, NanoMQ's nngproxy); the documents of the remote brokers.
 import { isCompeting } from '../../mqtt/competing.ts';
-import { type BlockNode, type Member, type Node, textNode } from '../text/node.ts';
+import { type BlockNode, isNull, type Member, type Node, textNode } from '../text/node.ts';
 import { parseSize } from '../values.ts';
 import type { Key } from './key.ts';
 import { TRUE } from './keys.ts';
@@ -127,7 +127,8 @@ const WITHOUT_SYS = ['aws-iot', 'azure-event-grid'];
  * because a session does not hold those that were published at QoS 0.
  */
 function withKeptSession(node: BlockNode): BlockNode {
-  if (textOf(node, 'clientid') === '' || textOf(node, 'clean_start') !== '' || competes(node)) return node;
+  const written = node.fields.get('clean_start')?.value;
+  if (textOf(node, 'clientid') === '' || (written !== undefined && !isNull(written)) || competes(node)) return node;
   const fields = new Map(node.fields);
   fields.delete('clean_start');
   return withRuleDefaults(withDefaults({ ...node, fields }, { clean_start: 'false' }), 'subscription', {

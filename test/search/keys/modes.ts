@@ -19,7 +19,7 @@ const OWN = '127.0.0.1:<own>';
 const STORE = { 'persistence.path': '<dir>/site.db' };
 const AEDES = { 'broker.engine': 'aedes' };
 const SERVER_TLS = { keyfile: '<key>', certfile: '<cert>' };
-const MUTUAL_TLS = { ...SERVER_TLS, cacertfile: '<ca>', verify_peer: true };
+const MUTUAL_TLS = { ...SERVER_TLS, cacertfile: '<ca>', verify_peer: true, fail_if_no_peer_cert: true };
 const CLIENT_TLS = { ca: '<ca>', cert: '<cert>', key: '<key>' };
 const BACKENDS = { memory: {}, store: STORE, aedes: AEDES };
 
