@@ -3,7 +3,7 @@
 
 import { parseBrokerUrl } from '../../base/net/broker-url.ts';
 import { SYSTEM_TLS } from '../../base/net/system-tls.ts';
-import { BRIDGE_MARK } from '../../mqtt/bridge-mark.ts';
+import { BRIDGE_MARK, ORDERED_MARK } from '../../mqtt/bridge-mark.ts';
 import type { Frame } from '../../mqtt/codec/codec.ts';
 import type {
   ConnackPacket,
@@ -93,6 +93,8 @@ function connectProperties(options: MqttBridgeOptions, maxPacketBytes: number): 
   const { connProperties: conn, maxRecvQueueLen } = options;
   // Advertise both limits, so the remote does not send what we cannot accept.
   const receiveMaximum = maxRecvQueueLen > 0 ? Math.min(conn.receiveMaximum, maxRecvQueueLen) : conn.receiveMaximum;
+  // Batches keep their order by themselves.
+  const mark = options.protoVer === null && !options.batch ? ORDERED_MARK : BRIDGE_MARK;
   return present({
     sessionExpiryInterval: orAbsent(sessionExpiry(options)),
     receiveMaximum: receiveMaximum === 65_535 ? undefined : receiveMaximum,
@@ -100,7 +102,7 @@ function connectProperties(options: MqttBridgeOptions, maxPacketBytes: number): 
     maximumPacketSize: orAbsent(Math.min(maxPacketBytes, VARINT_MAX)),
     requestProblemInformation: conn.requestProblemInformation ? undefined : false,
     requestResponseInformation: conn.requestResponseInformation ? true : undefined,
-    userProperties: pairs(isMarked(options) ? [...conn.userProperty, BRIDGE_MARK] : conn.userProperty),
+    userProperties: pairs(isMarked(options) ? [...conn.userProperty, mark] : conn.userProperty),
   });
 }
 

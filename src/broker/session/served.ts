@@ -4,6 +4,7 @@ import type { Access, Credentials, Identity } from '../../auth/auth.ts';
 import type { SharedBytes } from '../../base/bytes/shared-bytes.ts';
 import { sleep } from '../../base/clock.ts';
 import { ProtocolError } from '../../base/errors.ts';
+import { asksForOrder } from '../../mqtt/bridge-mark.ts';
 import { ACK_BYTES, ackPacketId, decodeAck } from '../../mqtt/codec/ack.ts';
 import type { Frame } from '../../mqtt/codec/codec.ts';
 import { checkFrame, decodePacket } from '../../mqtt/codec/packet.ts';
@@ -95,6 +96,7 @@ export class Served implements PublishTaker {
     const failed = (): void => client.disconnect(QUOTA_EXCEEDED, 'the message could not be kept');
     this.exchanges = new Exchanges(core, session, version, failed);
     this.acks = new Acks(client.writer, version, this.exchanges, reasonStrings, core);
+    this.acks.keepsOrder = asksForOrder(packet);
     this.answers = new SubscriptionAnswers(core, session, version, client, reasonStrings);
   }
 

@@ -2,6 +2,7 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { sameConnection } from '../../../src/bridge/mqtt/connect.ts';
 import type { MqttBridgeOptions } from '../../../src/bridge/mqtt/options.ts';
+import type { LocalReceiver } from '../../../src/broker/broker.ts';
 import { encodePacket } from '../../../src/mqtt/codec/packet.ts';
 import { encodePublish } from '../../../src/mqtt/codec/publish.ts';
 import { PINGREQ, PINGRESP, PUBACK, PUBLISH } from '../../../src/mqtt/packet-type.ts';
@@ -17,7 +18,7 @@ import {
   type Received,
   type RemoteCall,
 } from '../../harness/mqtt-remote.ts';
-import { bridgeConf, clientAt, gatewayOf, LISTENER, UP, untilSubscribed } from '../../harness/uplinks.ts';
+import { bridgeConf, clientAt, gatewayOf, LISTENER, UP, UplinkLine, untilSubscribed } from '../../harness/uplinks.ts';
 
 function bench(options: Partial<MqttBridgeOptions>): MqttBench {
   const b = new MqttBench({ protoVer: null, maxSendQueueLen: null, ...options });
@@ -36,6 +37,33 @@ test.each([
 ])('with a clientid and %s, clean start is %s', (keys, clean, implied) => {
   const [bridge] = config(`bridges.mqtt.up { server = "mqtt-tcp://a:1", clientid = a, ${keys} }`).bridges.mqtt;
   expect([bridge.cleanStart, bridge.impliedSession]).toEqual([clean, implied]);
+});
+
+test('no message overtakes one for which a hub had no room', async () => {
+  const hub = await gatewayOf(LISTENER);
+  const got: number[] = [];
+  let offered = 0;
+  const receiver: LocalReceiver = {
+    refusal: () => (++offered === 30 ? 'overflow' : null),
+    receive: (publication) => void got.push(Number(publication.payload())),
+  };
+  hub.gateway.broker
+    .attach({ clientId: 'reader', username: null, kind: 'api', bridge: null, trusted: true })
+    .subscribe({ topicFilter: 'up/n', qos: 1, receiver, retainHandling: 2 });
+  const line = await UplinkLine.to(hub.port);
+  line.down = true;
+  const edge = await gatewayOf(bridgeConf(line.port, `clientid = edge, forwards = [${UP}]`));
+  const device = await clientAt(edge.port);
+  const numbers = Array.from({ length: 100 }, (_, i) => i);
+  for (const n of numbers) await device.publish('up/n', String(n));
+  line.down = false;
+  await expect.poll(() => got.length, { timeout: 20_000 }).toBeGreaterThanOrEqual(numbers.length);
+  expect([...new Set(got)]).toEqual(numbers);
+});
+
+test.each(['[]', '""', '{}'])('with a clientid, clean_start = %s is still an error', (value) => {
+  const conf = `bridges.mqtt.up { server = "mqtt-tcp://a:1", clientid = a, clean_start = ${value} }`;
+  expect(() => config(conf)).toThrow('clean_start');
 });
 
 test.each([

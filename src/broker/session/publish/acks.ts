@@ -12,7 +12,7 @@ import { encodePublish } from '../../../mqtt/codec/publish.ts';
 import type { Hold } from '../../../mqtt/message.ts';
 import type { AckPacket, Version } from '../../../mqtt/packet.ts';
 import { PUBACK, PUBCOMP, PUBREC } from '../../../mqtt/packet-type.ts';
-import { PACKET_IDENTIFIER_NOT_FOUND, reasonText, SUCCESS } from '../../../mqtt/reason.ts';
+import { PACKET_IDENTIFIER_NOT_FOUND, reasonText, SERVER_BUSY, SUCCESS } from '../../../mqtt/reason.ts';
 import type { Core } from '../session.ts';
 
 /** Acknowledgements leave in order, so one that waits for a failing disk holds up all later ones. */
@@ -43,6 +43,8 @@ export interface AckUser {
 type AckParts = Pick<Core, 'held' | 'journal' | 'clock' | 'newConnections'>;
 
 export class Acks {
+  /** The client has asked for that in its CONNECT: see mqtt/bridge-mark.ts. */
+  keepsOrder = false;
   private readonly waiting = new InOrder<Waiting>((entry) => this.leave(entry));
   private pubacks = 0;
   private bytes = 0;
@@ -104,6 +106,11 @@ export class Acks {
     this.delay.held(hold);
   }
 
+  /** The code for a failure after which the message may come again. One that no acknowledgement has will close. */
+  deferral(reasonCode: number): number {
+    return this.keepsOrder && reasonCode >= 0x80 ? SERVER_BUSY : reasonCode;
+  }
+
   /** The client cannot go on until the pending acknowledgements are sent. */
   hurry(): void {
     if (this.waiting.length > 0) this.parts.journal.hurry();
@@ -157,7 +164,7 @@ export class Acks {
     this.waiting.push(entry);
     this.bytes += bytes;
     if (type === PUBACK) this.pubacks++;
-    const heldCode = hold === null || this.isRecoverable(type, hold) ? SUCCESS : hold.outcome;
+    const heldCode = hold === null || this.isRecoverable(type, hold) ? SUCCESS : this.deferral(hold.outcome);
     this.failing ||= fatal(type, Math.max(reasonCode, heldCode), this.version);
     if (hold === null) return;
     this.held.bytes += bytes;
@@ -177,7 +184,7 @@ export class Acks {
 
   private settle(entry: Waiting, hold: Hold, reasonCode: number): void {
     this.held.bytes -= entry.bytes;
-    if (reasonCode > entry.reasonCode) entry.reasonCode = reasonCode;
+    if (reasonCode > entry.reasonCode) entry.reasonCode = this.deferral(reasonCode);
     entry.refused = hold.refused;
     entry.notifies &&= !hold.refused || (this.parts.journal.diskFault ?? null) !== null;
     this.user.settled(entry.type, entry.packetId, hold);
@@ -262,5 +269,5 @@ export class Acks {
 /** Whether a failure cannot be reported: none can before 5.0, and PUBCOMP only has "identifier not found". */
 function fatal(type: AckPacket['type'], reasonCode: number, version: Version): boolean {
   if (reasonCode < 0x80 || (type === PUBCOMP && reasonCode === PACKET_IDENTIFIER_NOT_FOUND)) return false;
-  return type === PUBCOMP || version < 5;
+  return type === PUBCOMP || version < 5 || reasonCode === SERVER_BUSY;
 }

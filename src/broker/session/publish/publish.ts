@@ -320,7 +320,8 @@ export class Inbound {
    * A rejected batch is not, since its good messages would be lost with the bad one.
    */
   private failureCodeOf(outcome: Exclude<PublishOutcome, { kind: 'accepted' }>): number {
-    if (outcome.kind === 'later' || this.five || this.isBatch) return outcome.reasonCode;
+    if (outcome.kind === 'later') return this.acks.deferral(outcome.reasonCode);
+    if (this.five || this.isBatch) return outcome.reasonCode;
     if (outcome.reason === 'denied') this.core.denials.acknowledged(this.session.origin);
     if (outcome.reasonCode !== QUOTA_EXCEEDED || !this.mayClose()) return SUCCESS;
     this.core.caps.closing(this.session.clientId);

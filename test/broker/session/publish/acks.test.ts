@@ -56,6 +56,15 @@ test.each([
   },
 );
 
+test('a client that asks for order is closed for a deferred message, and told of a rejected one', async () => {
+  const { acks, pending, written, user } = connected();
+  acks.keepsOrder = true;
+  acks.answer(PUBACK, 6, 0x97, null);
+  pending(PUBACK).done(0x97);
+  expect(user.failed).toHaveBeenCalledOnce();
+  expect(await written()).toMatchObject([{ type: PUBACK, packetId: 6, reasonCode: 0x97 }]);
+});
+
 test.each([
   [29_999, 0],
   [30_000, 0x80],
