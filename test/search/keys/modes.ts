@@ -99,9 +99,9 @@ function auth(): Mode[] {
       {
         ...BY_BACKEND,
         open: { own: { password: {} } },
-        rules: { own: { acl } },
+        rules: { own: { acl, no_match: 'deny' } },
         'acl file': { own: { acl_file: '<dir>/acl' } },
-        groups: { own: { password: {}, ldap: directory, acl } },
+        groups: { own: { password: {}, ldap: directory, acl, no_match: 'deny' } },
       },
     ),
     ...modes(
@@ -121,7 +121,7 @@ function auth(): Mode[] {
     ),
     ...modes(
       'auth.jwt',
-      { password: '<rs256>', own: { require_expiry: false } },
+      { password: '<rs256>', own: { require_expiry: false, audience: 'gateway' } },
       owns({
         keyfile: { keyfile: '<pub>' },
         http: { jwks_url: 'http://127.0.0.1:<http>/keys' },
@@ -365,7 +365,6 @@ function messages(): Mode[] {
       'persistence',
       {},
       owns({
-        unset: {},
         ...Object.fromEntries(['ack', 'interval', 'off'].map((sync) => [sync, { path: '<dir>/site.db', sync }])),
         PostgreSQL: { url: '<postgres>', broker: '<name>' },
       }),

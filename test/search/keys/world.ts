@@ -92,7 +92,10 @@ export class World {
     const token = (alg: string) =>
       new SignJWT({ sub: 'ann', iss: `http://127.0.0.1:${http}` }).setProtectedHeader({ alg });
     const secret = 's'.repeat(40);
-    const [hs256, rs256] = [await token('HS256').sign(Buffer.from(secret)), await token('RS256').sign(privateKey)];
+    const [hs256, rs256] = [
+      await token('HS256').sign(Buffer.from(secret)),
+      await token('RS256').setAudience('gateway').sign(privateKey),
+    ];
     Object.assign(this.places, { secret, hs256, rs256 });
     Object.assign(this.places, { root: authority.ca, ca, chain, crl, key, cert, pub, http, https, tcp, ssl, ws, wss });
   }
