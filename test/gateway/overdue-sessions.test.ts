@@ -114,6 +114,17 @@ test.for(['mqtt.max_sessions = 4', 'mqtt.max_total_subscriptions = 4', 'quotas.a
   },
 );
 
+test('a device that has come back no longer gives way', async () => {
+  const { abandon, days, left, connect } = await started('mqtt.max_sessions = 4');
+  await abandon('back');
+  await abandon('gone');
+  await days(8);
+  await connect('back');
+  for (const id of ['x', 'y']) await abandon(id);
+  await days(1);
+  expect(left('back', 'gone')).toEqual(['back']);
+});
+
 test('new devices find memory, and only as many sessions end as that takes', async () => {
   const { abandon, days, left, connect } = await started('mqtt.kept_budget = 1MB');
   const idsOf = (kind: string): string[] => Array.from({ length: 12 }, (_, i) => `${kind}${i}`.padEnd(50_000, '.'));

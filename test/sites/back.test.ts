@@ -1,9 +1,10 @@
 // Going back never opens a door, what was not kept ends, and the desk keeps its way to the box.
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
+import { readFileSync, renameSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { connectAsync, type IClientOptions } from 'mqtt';
 import { describe, type TestContext, test } from 'vitest';
+import { Authority } from '../harness/certificates.ts';
 import { type Box, comes } from './boxes.ts';
 import { hubFor, keptBy, ROLLOUT, running, SLOW, valueAt } from './given.ts';
 
@@ -52,6 +53,21 @@ describe('a start that cannot run a kept change', SLOW, () => {
     await rollOut('site.operators.otto = null');
     other.close();
     expect(await comes(() => admits(box, OLA, box.ports.spare))).toBe(true);
+  });
+
+  test('says that it lacks a key which needs a restart, even when the cause has gone', async (context) => {
+    const { box, reboot, expect } = await alone(context);
+    const { key, cert } = new Authority().issue({ name: 'localhost' });
+    const tls = `http_server.tls.keyfile=${key} http_server.tls.certfile=${cert}`;
+    expect((await box.ctl(`set --keep http_server.port=${box.ports.spare} ${tls}`)).code).toBe(0);
+    await box.stop();
+    renameSync(key, `${key}.away`);
+    await reboot();
+    renameSync(`${key}.away`, key);
+    expect((await box.ctl('reload')).text).toMatch(/need a restart +http_server/);
+    expect((await box.ctl('status')).text).toContain('without what was kept for http_server');
+    await reboot();
+    expect((await box.ctl('status')).text).not.toContain('without what was kept');
   });
 
   test('lets nobody in while the ACL file is mistyped, and opens again once it is corrected', async (context) => {

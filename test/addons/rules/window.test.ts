@@ -398,3 +398,30 @@ test('a trial shows the windows of its samples, and changes nothing', async () =
   ]);
   expect(rig.status()).toMatchObject({ matched: 0, series: 0 });
 });
+
+test('a trial of one sample shows its result alone', async () => {
+  const rig = await rigWith();
+  const sample = {
+    topic: 'in/a',
+    payload: Buffer.from('1'),
+    qos: 0,
+    retain: false,
+    clientId: '',
+    username: null,
+  } as const;
+  const trial = rig.engine.test({ ...RULE, ...WINDOW }, sample);
+  expect(trial).toMatchObject({ outcome: 'passed', topic: 'out/a' });
+  expect(trial).not.toHaveProperty('items');
+});
+
+test('windows that open do not hold up the batches of those that are due', async () => {
+  const rig = await rigWith();
+  for (let i = 0; i < 2000; i++) rig.publish(`in/old${i}`, 1);
+  let sent = sentAfter(rig, MINUTE).length;
+  expect(sent).toBeLessThan(2000);
+  for (let i = 0; i < 20; i++) {
+    rig.publish(`in/new${i}`, 1);
+    sent += sentAfter(rig, 5).length;
+  }
+  expect(sent).toBe(2000);
+});

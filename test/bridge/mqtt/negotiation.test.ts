@@ -8,7 +8,7 @@ import { mappedFilter, mapTopic } from '../../../src/bridge/mqtt/topic.ts';
 import { mqttBridgeOptions } from '../../../src/gateway/options.ts';
 import { encodePacket } from '../../../src/mqtt/codec/packet.ts';
 import type { SubscribePacket } from '../../../src/mqtt/packet.ts';
-import { PUBACK, PUBCOMP, PUBLISH, PUBREL, SUBACK, SUBSCRIBE } from '../../../src/mqtt/packet-type.ts';
+import { PUBACK, PUBCOMP, PUBLISH, PUBREL, SUBACK, SUBSCRIBE, UNSUBSCRIBE } from '../../../src/mqtt/packet-type.ts';
 import { matches } from '../../../src/mqtt/topic.ts';
 import { config } from '../../harness/config-files.ts';
 import {
@@ -154,6 +154,25 @@ test.each(['honours', 'echoes', 'closes'] as const)(
     expect(await equalMessages(remote)).toBe(1);
   },
 );
+
+test('on a slow line, the time for an echo begins when the mark is acknowledged', async () => {
+  const b = bench({ protoVer: 4, forwards: [mqttForward('line/#')], subscription: [mqttSubscription('line/#')] });
+  let [markId, hasEnded] = [0, false];
+  const call = await b.call();
+  call.pongs = true;
+  call.script = (packet) => {
+    if (packet.type === SUBSCRIBE) answer(call, packet as SubscribePacket);
+    if (packet.type === PUBLISH) markId = (packet as Received).packetId;
+    if (packet.type === UNSUBSCRIBE) hasEnded = true;
+  };
+  call.accept();
+  await b.run(8000);
+  call.ack(PUBACK, markId);
+  await b.run(4000);
+  expect(hasEnded).toBe(false);
+  await b.run(3000);
+  expect(hasEnded).toBe(true);
+});
 
 test('the filter of a mapping matches all its results', () => {
   const text = (...parts: string[]) => fc.constantFrom(...parts);
