@@ -73,7 +73,7 @@ export const DROP_REASONS = {
   throttled: { text: 'A newer message replaced it within the interval', key: '.throttle', intended: true },
   'no-number': { text: 'The value is not a number, so a window skips it', key: '.value', intended: true },
   late: { text: 'The window of the reading had closed', key: '.wait' },
-  'too-many-series': { text: 'The rule has no room for the window of another topic or item', key: '.from' },
+  'series-full': { text: 'The rule has no room for the window of another topic or item', key: '.from' },
   error: { text: 'An expression of the rule failed', key: '.where' },
   'not-json': { text: 'The rule needs a JSON payload', key: '.payload' },
   'no-bridge': { text: 'The bridge that the rule sends to does not exist', key: '.to_nng' },

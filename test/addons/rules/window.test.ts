@@ -351,7 +351,7 @@ describe('many series', () => {
     const topic = (n: number): string => `in/${String(n).padEnd(length, 'x')}`;
     for (let n = 0; n <= most; n++) rig.broker.publish(topic(n), '1');
     expect([rig.status(), rig.logged]).toMatchObject([
-      { series: most, dropped: { 'too-many-series': 1 } },
+      { series: most, dropped: { 'series-full': 1 } },
       ['RULE-SERIES'],
     ]);
     expect(sentAfter(rig, 2 * MINUTE - 1)).toHaveLength(most);

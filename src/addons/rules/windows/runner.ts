@@ -232,7 +232,7 @@ export class WindowRunner implements RuleKind, TimeoutUser {
     const id = series.find(reading.series);
     if (id === null) {
       this.warn('RULE-SERIES', reading);
-      return 'too-many-series';
+      return 'series-full';
     }
     const before = series.stateOf(id);
     const timeMs = timeOf(before, reading, nowMs);
