@@ -84,7 +84,7 @@ async function commandDoesTheMainJob(command: string, name: string): Promise<voi
   const backup = path.join(place.made('backups'), name);
   await place.run(folder, command, 'backup', '-c', file, backup);
   await place.kill();
-  for (const name of readdirSync(folder)) if (/^my\.conf$|\.db/.test(name)) rmSync(path.join(folder, name));
+  for (const name of readdirSync(folder)) if (/^my\.conf$|\.db|-audit\./.test(name)) rmSync(path.join(folder, name));
   await place.run(place.folder, command, 'restore', backup);
   const restored = await subscribed(await place.start(folder, command, 'start', '-c', file), 'kept');
   await expect.poll(() => restored.seen).toEqual(['kept yes']);
