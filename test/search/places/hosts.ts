@@ -37,6 +37,12 @@ export class Hosts {
     return link === 'own link' ? ip(this.near, 'link set near down') : ip(this.far, 'address flush dev far');
   }
 
+  /** A killed program's connections would go on answering for 100 s, while those of a host without power are gone. */
+  forgetOrphans(): Promise<unknown> {
+    const [command, ...args] = this.far;
+    return promisify(execFile)(command, [...args, 'sh', '-c', 'echo 1 > /proc/sys/net/ipv4/tcp_orphan_retries']);
+  }
+
   /** The far host loses two packets in a row out of every seven, which is enough to look unreachable for a moment. */
   losePackets(): Promise<unknown> {
     const [command, ...args] = this.far;

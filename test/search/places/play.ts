@@ -183,7 +183,7 @@ async function story(
   if (manner === 'hung' || isBusy) peer.kill('SIGSTOP');
   const unpluggedMs = performance.now();
   if (event.startsWith('outage')) await hosts.unplug(one.link);
-  if (one.losesPower) peer.kill('SIGKILL');
+  if (one.losesPower) await hosts.forgetOrphans().then(() => peer.kill('SIGKILL'));
   await sleep(one.offMs ?? 0);
   if (one.isLossy) await hosts.losePackets();
   if (one.isLossy || one.trickles) {
