@@ -74,6 +74,11 @@ export class DatagramEntrance {
     };
   }
 
+  /** Every session counts, because a server need not answer. */
+  served(): { readonly startMs: number }[] {
+    return [...this.sessions.values()];
+  }
+
   get addresses(): readonly Bound[] {
     const { socket } = this;
     return socket === null ? [] : [{ kind: 'udp', address: socket.local, port: socket.port }];

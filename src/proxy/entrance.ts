@@ -132,10 +132,9 @@ export class Entrance implements ProxyHome {
     for (const relay of relays) relay.destroy();
   }
 
-  /** Ends the oldest session. */
-  endOne(): void {
-    const [oldest] = this.relays;
-    void oldest?.stop();
+  /** The clients that have got through, oldest first. */
+  served(): Relay[] {
+    return [...this.relays].filter((relay) => relay.isServed);
   }
 
   pool(name: string): Pool | undefined {

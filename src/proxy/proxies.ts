@@ -124,7 +124,13 @@ export class Proxies {
   /** Ends one session of a proxy, so that its client connects again under the present rules. */
   endOne(proxy: string): void {
     const entrance = this.entrances.get(proxy);
-    if (entrance instanceof Entrance) entrance.endOne();
+    if (entrance instanceof Entrance) void entrance.served().at(0)?.stop();
+  }
+
+  /** How many clients have come to a proxy since that monotonic time, and are served now. */
+  servedCount(proxy: string, sinceMs = Number.NEGATIVE_INFINITY): number {
+    const served = this.entrances.get(proxy)?.served() ?? [];
+    return served.filter(({ startMs }) => startMs >= sinceMs).length;
   }
 
   /** Stops or resumes new connections to a pool's server. False if there is no such pool or server. */

@@ -41,13 +41,13 @@ const OUT_OF_DESCRIPTORS = 'out of file descriptors';
 type State = 'reading' | 'dialing' | 'open' | 'local' | 'over';
 
 export class Relay {
+  readonly startMs: number;
   private state: State = 'reading';
   private readonly home: ProxyHome;
   private readonly onEnd: (entry: AccessEntry) => void;
   private readonly rules: ProxyRules;
   private readonly client: Connection;
   private readonly facts: Facts;
-  private readonly startMs: number;
   private readonly counted: Counted;
   private timer: Timer | null = null;
   private rewrittenId: string | null = null;
@@ -74,6 +74,11 @@ export class Relay {
   /** null = no CONNECT has been read. */
   private get version(): Version | null {
     return this.facts.version === 0 ? null : this.facts.version;
+  }
+
+  /** Whether a server has accepted the client, or the built-in broker has taken it over. */
+  get isServed(): boolean {
+    return this.state === 'local' || this.session?.isAccepted === true;
   }
 
   start(): void {

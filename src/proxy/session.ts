@@ -49,6 +49,8 @@ export interface ProxySessionParts {
 }
 
 export class ProxySession implements Counts {
+  /** Whether the server has accepted the client. Where no CONNECT was read, the connection stands for that. */
+  isAccepted = false;
   private readonly parts: ProxySessionParts;
   private readonly splice: Splice;
   /** Idle timeout in milliseconds; 0 = none. */
@@ -90,6 +92,7 @@ export class ProxySession implements Counts {
       else filter.fromClient(bytes);
     }
     const { buffers } = home.parts.transports;
+    this.isAccepted = passage === null;
     if (passage === null) splice.down.read(buffers);
     else this.watchConnack(server, filter);
     if (filter === null) splice.up.read(buffers);
@@ -154,6 +157,8 @@ export class ProxySession implements Counts {
           return;
         }
         if (seen.reasonCode !== null) home.connackSeen(seen.reasonCode);
+        // An answer that was not inspected may well be an acceptance.
+        this.isAccepted = (seen.reasonCode ?? 0) === 0;
         // [MQTT-3.2.2-21]
         if (seen.serverKeepAlive !== null && idleTimeoutMs === null) this.idleMs = idleOf(seen.serverKeepAlive);
         splice.beforeServerEnd = null;

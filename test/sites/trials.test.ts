@@ -1,4 +1,6 @@
 // Changes from the desk that would lock out devices or peers, and whose a trial is.
+import { once } from 'node:events';
+import { type AddressInfo, createServer } from 'node:net';
 import { connectAsync } from 'mqtt';
 import { describe, test } from 'vitest';
 import { canMount, TestDisk } from '../harness/mounts.ts';
@@ -70,18 +72,49 @@ describe('a change over the uplink', SLOW, () => {
     }
   });
 
-  test('is taken back if the clients of a proxy cannot return', async (context) => {
+  test.for([
+    ['is closed', false, 'default = u'],
+    ['never answers', true, 'default = u'],
+    [
+      'never answers a client that is routed by topic',
+      true,
+      'default = u, topics = [{ filter = "s/#", upstream = u }]',
+    ],
+  ] as const)('is taken back if the new server of a proxy %s', async ([, isListening, routes], context) => {
+    const mute = createServer((socket) => socket.on('error', () => {}).resume()).listen(0, '127.0.0.1');
+    context.onTestFinished(() => void mute.close());
+    await once(mute, 'listening');
+    const port = isListening ? (mute.address() as AddressInfo).port : 1;
     const hub = await hubFor(context);
     const box = await hub.box('a');
     const upstream = `upstreams.u.servers = [{ addr = "127.0.0.1:${hub.port}" }]`;
-    await running(box.configure(`${upstream}\nproxy.p { bind = "127.0.0.1:${box.ports.spare}", default = u }`));
+    await running(box.configure(`${upstream}\nproxy.p { bind = "127.0.0.1:${box.ports.spare}", ${routes} }`));
     const device = new Device(box.ports.spare, box.folder);
     context.onTestFinished(() => device.stop());
     await box.carries();
-    box.write('change', 'upstreams.u.servers = [{ addr = "127.0.0.1:1" }]');
+    box.write('change', `upstreams.u.servers = [{ addr = "127.0.0.1:${port}" }]`);
     const { text } = await hub.run(`${ROLLOUT} ${box.folder}/change --confirm-within 12s`);
     context.expect([text, await box.carries()]).toEqual([context.expect.stringContaining('through proxy.p'), true]);
   });
+
+  test.for(['default = u', 'default = u, topics = [{ filter = "s/#", upstream = u }]', 'default = u, preread = false'])(
+    'is kept if the new server accepts the clients of a proxy with %s',
+    async (routes, context) => {
+      const hub = await hubFor(context);
+      const box = await hub.box('a');
+      const upstream = (host: string) => `upstreams.u.servers = [{ addr = "${host}:${hub.port}" }]`;
+      await running(
+        box.configure(`${upstream('127.0.0.1')}\nproxy.p { bind = "127.0.0.1:${box.ports.spare}", ${routes} }`),
+      );
+      const device = new Device(box.ports.spare, box.folder);
+      context.onTestFinished(() => device.stop());
+      await box.carries();
+      box.write('change', upstream('localhost'));
+      const { text } = await hub.run(`${ROLLOUT} ${box.folder}/change`);
+      context.expect(text).toMatch(/of proxy\.p has to connect again.*done: 1 changed/s);
+      context.expect(await box.carries()).toBe(true);
+    },
+  );
 
   test('that does no harm is kept when its command ends, and leaves the devices connected', async (context) => {
     const { box, device, expect } = await given(context, 'auth { allow_anonymous = true, password.u = right }');

@@ -171,6 +171,10 @@ export class SplitSession implements Counts, Ends, LegOwner {
     });
   }
 
+  get isAccepted(): boolean {
+    return this.state === 'open';
+  }
+
   get bytesIn(): number {
     return this.client.bytesIn;
   }

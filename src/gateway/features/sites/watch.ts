@@ -91,8 +91,8 @@ export interface TrialFinding extends HealthProblem {
 
 /** A listener, proxy or bridge through which somebody has yet to connect. */
 interface Probe {
-  /** The connections of a proxy that were there before, and were left alone. */
-  others: number;
+  /** The connections of a proxy outlast a change, so only those from this time on count. */
+  readonly sinceMs: number;
   ended: number;
   nextMs: number;
 }
@@ -161,14 +161,13 @@ export class HealthWatch {
     this.obstacle = null;
     parts.uplink()?.prompt();
     if (this.before !== null) {
-      const peers = peersOf(parts);
-      for (const key of this.expect()) this.awaited.set(key, { others: peers[key] ?? 0, ended: 0, nextMs: 0 });
+      for (const key of this.expect()) this.awaited.set(key, { sinceMs: this.since.ms, ended: 0, nextMs: 0 });
       this.probe();
       return;
     }
     this.isWaived = allowLockout && past.accepted === undefined;
     const hadClients = past.clients.some(([clientId]) => !excused.has(`client:${clientId}`));
-    const none = { others: 0, ended: MOST_PROBES, nextMs: 0 };
+    const none = { sinceMs: this.since.ms, ended: MOST_PROBES, nextMs: 0 };
     if (hadClients && connectedClients(parts).length === 0) this.awaited.set(ANY_LISTENER, none);
     if (Object.keys(past.peers).some((key) => !excused.has(key))) this.awaited.set(ANY_PEER, none);
   }
@@ -232,10 +231,7 @@ export class HealthWatch {
       if (probe.ended >= MOST_PROBES || nowMs < probe.nextMs) continue;
       probe.ended++;
       probe.nextMs = nowMs + PROBE_MS;
-      if (key.startsWith('proxy.') && probe.others > 0) {
-        probe.others--;
-        parts.proxies()?.endOne(key.slice('proxy.'.length));
-      }
+      if (key.startsWith('proxy.')) parts.proxies()?.endOne(key.slice('proxy.'.length));
       const { listeners } = parts.config();
       const isRenamed = (name: string): boolean => !listeners.some((one) => one.name === name);
       const own = connectedClients(parts).filter(
@@ -299,12 +295,13 @@ export class HealthWatch {
       .bridges()
       .flatMap(({ type, name, state }) => (type === 'mqtt' && state === 'connected' ? name : []));
     return new Map(
-      [...awaited].filter(([key, { others }]) => {
+      [...awaited].filter(([key, { sinceMs }]) => {
         if (this.accepted.has(triedCut(absenceText(key)).id)) return false;
         if (key === ANY_PEER) return Object.keys(peers).length === 0;
         if (key.startsWith('bridges.mqtt.')) return !linked.includes(key.slice('bridges.mqtt.'.length));
+        if (key.startsWith('proxy.')) return !parts.proxies()?.servedCount(key.slice('proxy.'.length), sinceMs);
         // A bridge that has restarted has none of its old peers.
-        return (peers[key] ?? 0) <= (key.startsWith('proxy.') ? others : 0);
+        return peers[key] === undefined;
       }),
     );
   }
@@ -340,15 +337,12 @@ export function connectedClients({ broker }: HealthParts): ClientView[] {
   return [...broker().clients()].filter(({ connected }) => connected);
 }
 
-export function peersOf({ bridges, config, metrics }: HealthParts): Record<string, number> {
+export function peersOf({ bridges, config, proxies }: HealthParts): Record<string, number> {
   const counts = [
     ...bridges().flatMap(({ type, name, peers }) =>
       type === 'mqtt' ? [] : [[`bridges.nng.${type}.${name}`, peers.length]],
     ),
-    ...config().proxy.map(({ name }) => [
-      `proxy.${name}`,
-      metrics.value('tidegate_proxy_active', { proxy: name }) ?? 0,
-    ]),
+    ...config().proxy.map(({ name }) => [`proxy.${name}`, proxies()?.servedCount(name) ?? 0]),
   ];
   return Object.fromEntries(counts.filter(([, count]) => count !== 0));
 }
