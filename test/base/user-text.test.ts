@@ -48,6 +48,12 @@ describe('decodeFile', () => {
 });
 
 describe('decodeSecret', () => {
+  test('refuses UTF-16 without a byte order mark, which would give another secret', () => {
+    const little = Buffer.from('secret\r\n', 'utf16le');
+    for (const bytes of [little, Buffer.from(little).swap16()])
+      expect(() => decodeSecret(bytes)).toThrow('save it as UTF-8');
+  });
+
   test.each(SAVED)('%s: only the line ends are removed', (_, save) => {
     expect(decodeSecret(save(' pass wörd \n\n\n'))).toBe(' pass wörd ');
   });

@@ -58,8 +58,7 @@ export function decodeText(bytes: Uint8Array): string {
  * a topic that was not decoded would deny nothing. Throws TextError.
  */
 export function decodeFile(bytes: Uint8Array, syntax: Syntax): string {
-  const text = decodeText(bytes);
-  if (text.includes('\0')) throw new TextError(text, text.indexOf('\0'), HAS_NUL);
+  const text = unlessNul(decodeText(bytes));
   // In valid UTF-8, U+FFFD is a character like any other, and the gateway stores it in the names that it is given.
   const replacedAt = isUtf8(bytes) ? -1 : withoutComments(text, syntax).indexOf('\ufffd');
   if (replacedAt >= 0) throw new TextError(text, replacedAt, NOT_UTF8);
@@ -67,6 +66,11 @@ export function decodeFile(bytes: Uint8Array, syntax: Syntax): string {
 }
 
 /** Blanks take their place, so that everything else keeps its index. */
+function unlessNul(text: string): string {
+  if (text.includes('\0')) throw new TextError(text, text.indexOf('\0'), HAS_NUL);
+  return text;
+}
+
 function withoutComments(text: string, syntax: Syntax): string {
   const pattern = COMMENTS[syntax];
   return pattern === null
@@ -74,9 +78,9 @@ function withoutComments(text: string, syntax: Syntax): string {
     : text.replace(pattern, (found, comment) => (comment ? ' '.repeat(found.length) : found));
 }
 
-/** A password or token from a file: all of its text but a byte order mark and the line ends after it. */
+/** A password or token from a file, without a byte order mark and the last line ends. Throws TextError. */
 export function decodeSecret(bytes: Uint8Array): string {
-  return legacyHookDecode(bytes).replace(/(?<![\r\n])[\r\n]+$/, '');
+  return unlessNul(legacyHookDecode(bytes)).replace(/(?<![\r\n])[\r\n]+$/, '');
 }
 
 /**
