@@ -1,7 +1,7 @@
 // One grammar for broker URLs: valid ones are dialled as written, invalid ones are never dialled.
 import { describe, expect, test } from 'vitest';
 import { parseBrokerUrl } from '../../src/base/net/broker-url.ts';
-import { remoteTarget } from '../../src/bridge/mqtt/connect.ts';
+import { remoteTarget } from '../../src/bridge/mqtt/line/connect.ts';
 import { BROKER_URLS } from '../harness/broker-urls.ts';
 import { benchLimit } from '../harness/timing.ts';
 

@@ -1,6 +1,6 @@
 // Which messages with RETAIN a bridge takes for the answer to its subscription.
 import { expect, it } from 'vitest';
-import { RunningFetches } from '../../src/bridge/mqtt/fetches.ts';
+import { RunningFetches } from '../../src/bridge/mqtt/incoming/fetches.ts';
 import { FakeClock } from '../harness/clock.ts';
 
 it('awaits one value of each topic, for a minute, and only of the filters that fetch', () => {

@@ -4,7 +4,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { undeclaredKeys } from '../../scripts/check/keys.ts';
-import { willAdvice } from '../../src/bridge/mqtt/connect.ts';
+import { willAdvice } from '../../src/bridge/mqtt/line/connect.ts';
 import type { Tree } from '../../src/config/config.ts';
 import { readMqttBridge, readNngPub } from '../../src/config/documents.ts';
 import { block, only, optional } from '../../src/config/schema/blocks.ts';

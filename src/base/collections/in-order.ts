@@ -1,5 +1,5 @@
 // Releases responses in request order, each once it has settled. Used by broker/session/publish/acks.ts and
-// bridge/mqtt/receiver.ts. Independent of packets: the caller defines the entries and how they are sent.
+// bridge/mqtt/incoming/receiver.ts. Independent of packets: the caller defines the entries and how they are sent.
 import { Fifo } from './fifo.ts';
 
 export interface Settled {

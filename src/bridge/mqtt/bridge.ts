@@ -4,10 +4,11 @@
 //   starting -> connected <-> retrying    no answer, or the connection was lost; retried forever
 //                         <-> error       refused by CONNACK, untrusted, or protocol violation: also retried
 //
-//   local clients -> forwards.ts -> queue -> dispatcher -> sender.ts -> connection.ts <- reconnect.ts
-//   local clients <- subscriptions.ts <- receiver.ts <-------------------'     '------- requests.ts
+//   local clients -> outgoing/forwards.ts -> queue -> dispatcher -> outgoing/sender.ts -> line/connection.ts
+//   local clients <- incoming/subscriptions.ts <- incoming/receiver.ts <-------------------'
 //
-// With `batch`, batch-sender.ts takes the place of sender.ts.
+// line/ opens and keeps the connection, and loops/ keeps messages from circling. With `batch`, batches/ takes the place
+// of the sender.
 // A connected bridge shows as `error` while it is stalled, a rule is paused for a loop, or large messages keep ending
 // its connections.
 
@@ -32,9 +33,12 @@ import {
   type MqttBridgeOptions,
 } from '../bridge.ts';
 import { BRIDGE_METRICS } from '../counters.ts';
-import { BatchSender } from './batch-sender.ts';
-import type { BridgeSender, SenderEvents } from './bridge-sender.ts';
-import { SideChannel } from './channel.ts';
+import { BatchSender } from './batches/batch-sender.ts';
+import { UnreportedLosses } from './batches/losses.ts';
+import { KeptValues } from './incoming/kept-values.ts';
+import { RemoteReceiver } from './incoming/receiver.ts';
+import { Subscriptions } from './incoming/subscriptions.ts';
+import { SideChannel } from './line/channel.ts';
 import {
   connectPacket,
   maxIncomingBytes,
@@ -43,7 +47,7 @@ import {
   sameConnection,
   unansweredText,
   willAdvice,
-} from './connect.ts';
+} from './line/connect.ts';
 import {
   type ConnectionEnd,
   type ConnectionEvents,
@@ -52,29 +56,26 @@ import {
   PUBLISH_IDS,
   RemoteConnection,
   UNRELATED_ENDS,
-} from './connection.ts';
-import { Forwards, type ForwardsHost } from './forwards.ts';
-import { FreshStart } from './fresh-start.ts';
-import { KeptValues } from './kept-values.ts';
-import { certificateDoubt, isLockout } from './lockout.ts';
-import { UnreportedLosses } from './losses.ts';
-import { connectForms } from './negotiation.ts';
-import { notifyLocally, remoteNotification } from './notifications.ts';
+} from './line/connection.ts';
+import { FreshStart } from './line/fresh-start.ts';
+import { certificateDoubt, isLockout } from './line/lockout.ts';
+import { connectForms } from './line/negotiation.ts';
+import { notifyLocally, remoteNotification } from './line/notifications.ts';
+import { credentialsOf, dialectOf } from './line/presets.ts';
+import { type DialEvents, Reconnector } from './line/reconnect.ts';
+import { outcomeText, Requests } from './line/requests.ts';
+import type { RemoteSession } from './line/session.ts';
+import { SizeSuspicion } from './line/size-suspicion.ts';
+import { WindowWatch } from './line/window-watch.ts';
+import { BridgeTrail } from './loops/trail.ts';
 import type { MqttForward, MqttParts, MqttSubscription } from './options.ts';
-import { OrphanedIds } from './orphans.ts';
-import { credentialsOf, dialectOf } from './presets.ts';
-import { RemoteReceiver } from './receiver.ts';
-import { type DialEvents, Reconnector } from './reconnect.ts';
-import { outcomeText, Requests } from './requests.ts';
-import { RetainedOrder } from './retained-order.ts';
-import { RemoteSender } from './sender.ts';
-import type { RemoteSession } from './session.ts';
-import { SizeSuspicion } from './size-suspicion.ts';
-import { StaleIds } from './stale-ids.ts';
+import type { BridgeSender, SenderEvents } from './outgoing/bridge-sender.ts';
+import { Forwards, type ForwardsHost } from './outgoing/forwards.ts';
+import { OrphanedIds } from './outgoing/orphans.ts';
+import { RetainedOrder } from './outgoing/retained-order.ts';
+import { RemoteSender } from './outgoing/sender.ts';
+import { StaleIds } from './outgoing/stale-ids.ts';
 import { Stamper } from './stamps.ts';
-import { Subscriptions } from './subscriptions.ts';
-import { BridgeTrail } from './trail.ts';
-import { WindowWatch } from './window-watch.ts';
 
 const WARN_EVERY_MS = 1000;
 /** Poll interval while stop() drains the queue. */
@@ -162,7 +163,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
   private logged = '';
   private warned = false;
   private warnedOfFallback = false;
-  /** The session that the remote will report is an empty one, which a trial (negotiation.ts) has begun. */
+  /** The session that the remote will report is an empty one, which a trial (line/negotiation.ts) has begun. */
   private trialBeganSession = false;
 
   /** @param kept state that outlives this instance */

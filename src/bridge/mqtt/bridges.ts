@@ -5,8 +5,8 @@ import type { QueueSet } from '../../queue/queue.ts';
 import type { RestoredSession } from '../../store/store.ts';
 import type { BridgeInstance, MqttBridgeOptions } from '../bridge.ts';
 import type { MqttWorkers } from '../nng/link.ts';
+import { RemoteSession } from './line/session.ts';
 import type { MqttParts } from './options.ts';
-import { RemoteSession } from './session.ts';
 
 export interface MqttBridgesOptions extends MqttParts {
   readonly queues: QueueSet;

@@ -9,7 +9,7 @@ import type { Metrics } from '../../base/metrics.ts';
 import type { Engine } from '../../broker/broker.ts';
 import type { Given, MqttBridgeConfig, MqttForwardRule, MqttSubscriptionRule } from '../../config/config.ts';
 import type { Connection, DialTarget, TlsClientOptions } from '../../transport/transport.ts';
-import type { SessionJournal } from './session.ts';
+import type { SessionJournal } from './line/session.ts';
 
 export type UserProperties = readonly (readonly [string, string])[];
 
@@ -22,7 +22,7 @@ export type MqttForward = Given<
 /** One entry of `subscription`: remote to local. */
 export type MqttSubscription = Given<MqttSubscriptionRule, 'stored' | 'fallbackTopic' | 'trace'>;
 
-/** The remote topics of a side channel (channel.ts). */
+/** The remote topics of a side channel (line/channel.ts). */
 export interface ChannelTopics {
   /** Takes the place of the topic of the remote notifications. */
   readonly online: string;

@@ -4,7 +4,7 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { GatewayError } from '../../base/errors.ts';
 import { SYSTEM_TLS } from '../../base/net/system-tls.ts';
-import { remoteTarget } from '../../bridge/mqtt/connect.ts';
+import { remoteTarget } from '../../bridge/mqtt/line/connect.ts';
 import type { Qos, Version } from '../../mqtt/packet.ts';
 import type { DialTarget } from '../../transport/transport.ts';
 import type { Context, Io } from '../command.ts';

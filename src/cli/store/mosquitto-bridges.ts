@@ -5,8 +5,8 @@
 import { hostname } from 'node:os';
 import { GatewayError } from '../../base/errors.ts';
 import { withNoun } from '../../base/text/plural.ts';
-import { labelOf } from '../../bridge/mqtt/forwards.ts';
 import type { MqttForward } from '../../bridge/mqtt/options.ts';
+import { labelOf } from '../../bridge/mqtt/outgoing/forwards.ts';
 import type { MqttBridgeConfig } from '../../config/config.ts';
 import { loadConfig } from '../../config/load.ts';
 import { laneKey } from '../../mqtt/queued.ts';

@@ -77,7 +77,7 @@ export const REMOTE_PRESET_NAMES = [
 /** Clouds count connections against quotas. */
 const CLOUD = { max_qos: '1', backoff_max: '30s' } as const;
 
-/** What a preset does beyond these defaults is in bridge/mqtt/presets.ts. */
+/** What a preset does beyond these defaults is in bridge/mqtt/line/presets.ts. */
 const REMOTE_PRESETS: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   // 100 messages a second are allowed; the line may bunch them.
   'aws-iot': { ...CLOUD, proto_ver: '5', max_packet_size: '128KB', max_message_rate: '90', max_byte_rate: '512KB' },

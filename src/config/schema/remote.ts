@@ -29,7 +29,7 @@ const IN_CLEAR = 'everything would be sent in clear; change the scheme of server
 const CERTIFICATES = isUnset('psk');
 const VERIFIES = [CERTIFICATES, guarding(is('verify_peer', true))];
 const ALWAYS_ON = never('here: it is always on');
-/** Under MQTT 5, a session with the expiry interval 0 ends with its connection (bridge/mqtt/connect.ts). */
+/** Under MQTT 5, a session with the expiry interval 0 ends with its connection (bridge/mqtt/line/connect.ts). */
 const KEEPS_SESSION = anyOf('with proto_ver = 5 and a session_expiry_interval of 0, its default without a clientid', [
   isNot('proto_ver', 5),
   isSet(EXPIRY),

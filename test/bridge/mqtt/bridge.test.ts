@@ -4,10 +4,10 @@
 import fc from 'fast-check';
 import { afterEach, describe, expect, test } from 'vitest';
 import { UntrustedPeer } from '../../../src/base/net/system-tls.ts';
-import { LoopTrial } from '../../../src/bridge/mqtt/loops.ts';
+import { Transparent } from '../../../src/bridge/mqtt/incoming/transparent.ts';
+import { LoopTrial } from '../../../src/bridge/mqtt/loops/loops.ts';
 import type { MqttBridgeOptions } from '../../../src/bridge/mqtt/options.ts';
-import { QOS2_IDS } from '../../../src/bridge/mqtt/stale-ids.ts';
-import { Transparent } from '../../../src/bridge/mqtt/transparent.ts';
+import { QOS2_IDS } from '../../../src/bridge/mqtt/outgoing/stale-ids.ts';
 import type { SubscriptionView } from '../../../src/broker/broker.ts';
 import { encodePacket } from '../../../src/mqtt/codec/packet.ts';
 import { encodePublish } from '../../../src/mqtt/codec/publish.ts';

@@ -1,6 +1,6 @@
 // What the defaults of a bridge, MQTT 5 and a kept session, must not cost: doubled or outdated commands, rate, delay.
 import { expect, onTestFinished, test } from 'vitest';
-import { sameConnection } from '../../../src/bridge/mqtt/connect.ts';
+import { sameConnection } from '../../../src/bridge/mqtt/line/connect.ts';
 import type { MqttBridgeOptions } from '../../../src/bridge/mqtt/options.ts';
 import type { LocalReceiver } from '../../../src/broker/broker.ts';
 import { encodePacket } from '../../../src/mqtt/codec/packet.ts';

@@ -1,4 +1,4 @@
-// A remote broker that ends only its own direction: src/bridge/mqtt/connection.ts.
+// A remote broker that ends only its own direction: src/bridge/mqtt/line/connection.ts.
 import { expect, test } from 'vitest';
 import { MqttBench } from '../../harness/mqtt-remote.ts';
 import { settled } from '../../harness/proxy-parts.ts';

@@ -1,6 +1,6 @@
 // When a bridge pings its remote, and when it gives a connection up.
 import { expect, test } from 'vitest';
-import { KeepAlive } from '../../../src/bridge/mqtt/keep-alive.ts';
+import { KeepAlive } from '../../../src/bridge/mqtt/line/keep-alive.ts';
 import type { Connection } from '../../../src/transport/transport.ts';
 import { MqttBench, mqttForward } from '../../harness/mqtt-remote.ts';
 

@@ -1,6 +1,6 @@
 // The timing of a bridge's echo filter and of its trial for loops.
 import { expect, test } from 'vitest';
-import { EchoFilter, LoopTrial } from '../../../src/bridge/mqtt/loops.ts';
+import { EchoFilter, LoopTrial } from '../../../src/bridge/mqtt/loops/loops.ts';
 import { Hold } from '../../../src/mqtt/message.ts';
 import { FakeClock } from '../../harness/clock.ts';
 import { message } from '../../harness/mqtt-remote.ts';

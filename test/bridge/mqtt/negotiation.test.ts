@@ -1,8 +1,8 @@
 // What a bridge finds out about a scripted remote: its version, whether it honours the bridge bit, and its quotas.
 import fc from 'fast-check';
 import { expect, onTestFinished, test } from 'vitest';
-import { connectPacket, NEVER_EXPIRES } from '../../../src/bridge/mqtt/connect.ts';
-import { connectForms, Negotiation } from '../../../src/bridge/mqtt/negotiation.ts';
+import { connectPacket, NEVER_EXPIRES } from '../../../src/bridge/mqtt/line/connect.ts';
+import { connectForms, Negotiation } from '../../../src/bridge/mqtt/line/negotiation.ts';
 import type { MqttBridgeOptions } from '../../../src/bridge/mqtt/options.ts';
 import { mappedFilter, mapTopic } from '../../../src/bridge/mqtt/topic.ts';
 import { mqttBridgeOptions } from '../../../src/gateway/options.ts';

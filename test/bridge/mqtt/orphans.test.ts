@@ -1,6 +1,6 @@
 // The packet ids of messages that have left the queue unfinished. recovery.test.ts has those of dead letters.
 import { expect, test } from 'vitest';
-import { LINE_BREAKS, MOST_ORPHANS, OrphanedIds } from '../../../src/bridge/mqtt/orphans.ts';
+import { LINE_BREAKS, MOST_ORPHANS, OrphanedIds } from '../../../src/bridge/mqtt/outgoing/orphans.ts';
 import { JournalTables } from '../../../src/broker/tables.ts';
 import { PUBLISH, PUBREL } from '../../../src/mqtt/packet-type.ts';
 import { memoryJournal } from '../../../src/store/memory.ts';

@@ -1,4 +1,5 @@
-// QoS 0 and conflated messages on an uplink whose line is full: src/bridge/mqtt/overload.ts and the queue's backlog.
+// QoS 0 and conflated messages on an uplink whose line is full: src/bridge/mqtt/outgoing/overload.ts and the queue's
+// backlog.
 import { expect, test } from 'vitest';
 import type { MqttBridgeOptions } from '../../../src/bridge/mqtt/options.ts';
 import { encodePacket } from '../../../src/mqtt/codec/packet.ts';

@@ -1,8 +1,8 @@
 // The presets of MQTT bridges: their defaults, the topics they take, SAS tokens, and NanoMQ's blocks that map to them.
 import { describe, expect, test } from 'vitest';
-import { connectPacket } from '../../../src/bridge/mqtt/connect.ts';
-import { remoteNotification } from '../../../src/bridge/mqtt/notifications.ts';
-import { credentialsOf, dialectOf } from '../../../src/bridge/mqtt/presets.ts';
+import { connectPacket } from '../../../src/bridge/mqtt/line/connect.ts';
+import { remoteNotification } from '../../../src/bridge/mqtt/line/notifications.ts';
+import { credentialsOf, dialectOf } from '../../../src/bridge/mqtt/line/presets.ts';
 import { DISCONNECT } from '../../../src/mqtt/packet-type.ts';
 import { config, problems } from '../../harness/config-files.ts';
 import { MqttBench, mqttForward, mqttOptions, PUBACK } from '../../harness/mqtt-remote.ts';

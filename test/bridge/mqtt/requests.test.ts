@@ -1,7 +1,7 @@
 // A bridge's packets that expect an answer: SUBSCRIBE, UNSUBSCRIBE and its state notification.
 import { expect, test } from 'vitest';
-import type { RemoteConnection } from '../../../src/bridge/mqtt/connection.ts';
-import { type RequestOutcome, Requests } from '../../../src/bridge/mqtt/requests.ts';
+import type { RemoteConnection } from '../../../src/bridge/mqtt/line/connection.ts';
+import { type RequestOutcome, Requests } from '../../../src/bridge/mqtt/line/requests.ts';
 
 function notifying(): { requests: Requests; packetId: number; outcomes: RequestOutcome[] } {
   const requests = new Requests(1000, () => 0);

@@ -1,6 +1,6 @@
 // The test for a loop whose messages wait in the queue: it finds loops, and mistakes no device for one.
 import { expect, test } from 'vitest';
-import { StoredLoopTest } from '../../../src/bridge/mqtt/stored-loop.ts';
+import { StoredLoopTest } from '../../../src/bridge/mqtt/loops/stored-loop.ts';
 import { Publication } from '../../../src/mqtt/message.ts';
 import type { QueueLimits } from '../../../src/queue/queue.ts';
 import { FakeClock } from '../../harness/clock.ts';

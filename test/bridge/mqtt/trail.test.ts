@@ -1,6 +1,6 @@
 // The marks against loops: a result on another topic is a new message, and real loops end.
 import { expect, test } from 'vitest';
-import { BridgeTrail } from '../../../src/bridge/mqtt/trail.ts';
+import { BridgeTrail } from '../../../src/bridge/mqtt/loops/trail.ts';
 import type { Properties } from '../../../src/mqtt/property.ts';
 import { bridgeConf, clientAt, gatewayOf, LISTENER, UP, untilSubscribed } from '../../harness/uplinks.ts';
 

@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest';
-import { Transparent } from '../../../src/bridge/mqtt/transparent.ts';
+import { Transparent } from '../../../src/bridge/mqtt/incoming/transparent.ts';
 import type { SubscriptionView } from '../../../src/broker/broker.ts';
 import { FakeClock } from '../../harness/clock.ts';
 

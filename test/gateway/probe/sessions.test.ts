@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { afterEach, describe, expect, onTestFinished, test } from 'vitest';
 import type { ProbeStep } from '../../../src/admin/admin.ts';
-import { askBroker } from '../../../src/bridge/mqtt/probe.ts';
+import { askBroker } from '../../../src/bridge/mqtt/line/probe.ts';
 import { runCli } from '../../../src/cli/cli.ts';
 import { readMqttBridge } from '../../../src/config/documents.ts';
 import { probeMqttBridge } from '../../../src/gateway/features/probe/probe.ts';

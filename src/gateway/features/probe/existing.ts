@@ -3,8 +3,8 @@
 
 import { statSync } from 'node:fs';
 import type { BridgeStatus, MqttBridgeOptions } from '../../../bridge/bridge.ts';
-import { connectPacket, remoteTarget } from '../../../bridge/mqtt/connect.ts';
-import { connectForms } from '../../../bridge/mqtt/negotiation.ts';
+import { connectPacket, remoteTarget } from '../../../bridge/mqtt/line/connect.ts';
+import { connectForms } from '../../../bridge/mqtt/line/negotiation.ts';
 
 export interface ExistingUplink {
   readonly options: MqttBridgeOptions;

@@ -1,6 +1,6 @@
 // The count of pings against a remote that reads when it likes, and drops answers.
 import { expect, test } from 'vitest';
-import { OpenPings } from '../../../../src/bridge/mqtt/pings.ts';
+import { OpenPings } from '../../../../src/bridge/mqtt/line/pings.ts';
 import { Random } from '../../../harness/random.ts';
 
 test('an answer never shows more than the remote has read, and all is shown in the end', () => {

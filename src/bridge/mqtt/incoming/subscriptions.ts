@@ -1,0 +1,481 @@
+// Remote to local: subscribes at the remote broker by the `subscription` rules and publishes its messages locally.
+// Publishes as a local client, so permissions and limits apply. Source: docs/concepts/mqtt-bridges.md.
+
+import { remember } from '../../../base/collections/bounded.ts';
+import type { Log } from '../../../base/log/log.ts';
+import type { Cell, Metrics } from '../../../base/metrics.ts';
+import type { LocalClient } from '../../../broker/broker.ts';
+import { FETCHED_TIME, UNKNOWN_TIME } from '../../../mqtt/arrival-time.ts';
+import { Hold, type Publication } from '../../../mqtt/message.ts';
+import { type Deferred, failureLabel, type PublishOutcome } from '../../../mqtt/outcome.ts';
+import type { Qos, SubscriptionRequest, Version } from '../../../mqtt/packet.ts';
+import { UNSUBSCRIBE } from '../../../mqtt/packet-type.ts';
+import { SUCCESS, TOPIC_NAME_INVALID } from '../../../mqtt/reason.ts';
+import { isShared, matches, parseShare } from '../../../mqtt/topic.ts';
+import { BRIDGE_METRICS, DROPS, type DropReason, RuleCounters } from '../../counters.ts';
+import { Traced } from '../../trace.ts';
+import type { SideChannel } from '../line/channel.ts';
+import type { ConnectForm } from '../line/connect.ts';
+import { subscribePacket } from '../line/connect.ts';
+import type { RemoteMessage } from '../line/connection.ts';
+import { outcomeText, type RequestOutcome, type Requests } from '../line/requests.ts';
+import type { RemoteSession, Takers } from '../line/session.ts';
+import { Echoes } from '../loops/echoes.ts';
+import type { BridgeTrail } from '../loops/trail.ts';
+import type { MqttBridgeOptions, MqttParts, MqttSubscription } from '../options.ts';
+import { forResponder, type ReturnPath } from '../responses.ts';
+import { mappedFilter, TopicMapper } from '../topic.ts';
+import { CopyFilter, identifierOf } from './copies.ts';
+import { RunningFetches } from './fetches.ts';
+import type { LocalSide } from './receiver.ts';
+import { Transparent } from './transparent.ts';
+
+const MAX_RETAINED_TOPICS = 100_000;
+
+type RetainOptions = Pick<MqttSubscription, 'retainAsPublished' | 'retainHandling'> & { remoteTopic?: string };
+const MIRRORED: RetainOptions = { retainAsPublished: true, retainHandling: 0 };
+
+class SubscriptionRule {
+  readonly options: MqttSubscription;
+  readonly counters: RuleCounters;
+  readonly mapper: TopicMapper;
+  /** Matches the topics on which it publishes. */
+  readonly localFilter: string;
+  /** Why the remote broker did not grant it; null = granted, or not known yet. */
+  refused: string | null = null;
+
+  constructor(index: number, options: MqttSubscription, name: string, metrics: Metrics) {
+    this.options = options;
+    this.counters = new RuleCounters(metrics, name, 'mqtt', `subscription.${index}`, DROPS.fetch);
+    const { remoteTopic, localTopic: target, prefix, suffix } = options;
+    const filter = parseShare(remoteTopic)?.topicFilter ?? remoteTopic;
+    this.mapper = new TopicMapper({ filter, target, prefix, suffix });
+    this.localFilter = mappedFilter({ filter, target, prefix, suffix });
+  }
+}
+
+export class Subscriptions implements LocalSide, ReturnPath {
+  rules: readonly SubscriptionRule[] = [];
+  readonly unmatched: Cell;
+  hold: Hold | null = null;
+  channel: SideChannel | null = null;
+  private options: MqttBridgeOptions;
+  private readonly parts: MqttParts;
+  private readonly warn: Log;
+  private readonly requests: Requests;
+  private readonly trail: BridgeTrail;
+  private readonly session: RemoteSession;
+  private readonly forwards: ReturnPath;
+  private readonly labels: { readonly bridge: string; readonly type: 'mqtt' };
+  private readonly source: string;
+  private readonly transparent: Transparent | null;
+  private readonly copies = new CopyFilter();
+  private readonly traced = new Traced();
+  private readonly echoes: Echoes;
+  private readonly fetches: RunningFetches;
+  /** That of the latest connection. */
+  private version: Version;
+  /** The remote topics that have come with RETAIN, if the remote may clear it on their updates. */
+  private readonly retainedTopics = new Map<string, true>();
+  /**
+   * With Retain As Published, a new message has RETAIN too. A subscription fetches one value a topic, so only the
+   * first since the latest SUBSCRIBE can be old. These are the remote and local topics that have had their first.
+   */
+  private readonly fetchedTopics = new Map<string, true>();
+  private client: LocalClient | null = null;
+  /** The latest request for each filter that the remote has not granted yet. */
+  private readonly ungranted = new Map<string, SubscriptionRequest>();
+  /** All rules have been sent to the session that the remote keeps. */
+  private subscribed = false;
+  /** The filters of the session that are no longer wanted. */
+  private removed = new Set<string>();
+
+  constructor(
+    options: MqttBridgeOptions,
+    parts: MqttParts,
+    warn: Log,
+    requests: Requests,
+    trail: BridgeTrail,
+    session: RemoteSession,
+    forwards: ReturnPath,
+  ) {
+    this.options = options;
+    this.parts = parts;
+    this.warn = warn;
+    this.requests = requests;
+    this.trail = trail;
+    this.session = session;
+    this.forwards = forwards;
+    this.echoes = new Echoes(requests, () => parts.clock.mono(), trail.id);
+    this.fetches = new RunningFetches(parts.clock);
+    this.version = options.protoVer ?? 5;
+    this.labels = { bridge: options.name, type: 'mqtt' };
+    this.source = `mqtt:${options.name}`;
+    this.unmatched = parts.metrics.cell(BRIDGE_METRICS.unmatched, this.labels);
+    this.transparent = options.transparent ? new Transparent(parts.broker, parts.clock) : null;
+  }
+
+  /** One Subscription Identifier for all rules cannot tell them apart either. */
+  get firstMatch(): boolean {
+    const { firstMatch, subProperties } = this.options;
+    return firstMatch === true || (this.version === 5 && subProperties.identifier !== null);
+  }
+
+  start(client: LocalClient): void {
+    this.client = client;
+    this.take(this.options);
+  }
+
+  stop(): void {
+    this.transparent?.close();
+    this.client = null;
+  }
+
+  /** Replaces the rules; if `online`, updates the subscriptions at once. */
+  change(options: MqttBridgeOptions, online: boolean): void {
+    const before = this.rules;
+    this.take(options);
+    const wanted = new Set(options.subscription.map((rule) => rule.remoteTopic));
+    for (const { options: rule } of before) {
+      if (wanted.has(rule.remoteTopic)) continue;
+      this.unsubscribe(rule.remoteTopic);
+      this.transparent?.renew(rule.remoteTopic);
+    }
+    if (!online) return;
+    this.subscribeAll(false);
+    this.echoes.review(options);
+  }
+
+  /**
+   * Called on connect.
+   * @param resumed the remote still has the earlier subscriptions
+   */
+  attach(form: ConnectForm, url: string, resumed: boolean): void {
+    // Subscriptions of another version lack the options of this one.
+    if (form.version !== this.version) this.subscribed = false;
+    this.version = form.version;
+    this.fetches.attach(resumed ? this.session.filters : null);
+    this.echoes.attach(this.options, form, url, resumed);
+    this.subscribeAll(resumed && this.subscribed && this.ungranted.size === 0);
+    this.echoes.review(this.options);
+    // Filters that a rule already covers are skipped.
+    const ruled = (topicFilter: string): boolean => this.rules.some((rule) => rule.options.remoteTopic === topicFilter);
+    this.removed = new Set([...this.session.filters].filter((topicFilter) => !ruled(topicFilter)));
+    const ruleFilters = (): [string, Qos][] => this.options.subscription.map((rule) => [rule.remoteTopic, rule.qos]);
+    this.transparent?.attach({
+      alignWith: this.version === 5 ? ruleFilters : undefined,
+      subscribe: (topicFilter: string, qos: Qos, retainHandling: 0 | 1) => {
+        if (ruled(topicFilter)) return;
+        const request = { topicFilter, qos, noLocal: true, retainAsPublished: true, retainHandling };
+        this.subscribe(request, identifierOf(topicFilter));
+        this.requests.flush();
+      },
+      unsubscribe: (topicFilter: string) => {
+        if (!ruled(topicFilter)) this.unsubscribe(topicFilter);
+        this.requests.flush();
+      },
+    });
+    // Last, so that a filter and its successor leave no gap.
+    for (const topicFilter of this.removed) this.unsubscribe(topicFilter);
+  }
+
+  /** Without a CONNACK (`wasOpen` false) the remote may have begun an empty session; in 3.1 it never says so. */
+  detach(wasOpen: boolean): void {
+    if (!wasOpen || this.options.protoVer === 3) this.subscribed = false;
+    this.transparent?.detach();
+    this.echoes.detach();
+  }
+
+  tick(nowMs: number): void {
+    this.echoes.tick(nowMs);
+    this.fetches.tick();
+  }
+
+  // ---- messages
+
+  /** Notes a message to the remote, whose echo must not be published. */
+  sent(message: RemoteMessage): void {
+    if (!this.echoes.isWatching) return;
+    const { topic } = message;
+    const wanted = this.ruleFor(topic) ?? (topic.includes('.') ? this.ruleFor(topic.replaceAll('.', '/')) : null);
+    if (wanted !== null || this.transparent?.wants(topic) === true) this.echoes.sent(message);
+  }
+
+  receive(publication: Publication, identifiers: readonly number[] | null, takers: Takers | null): number | Deferred {
+    const { topic } = publication;
+    this.hold = null;
+    if (this.channel?.take(publication) === true || this.echoes.isTest(publication)) return SUCCESS;
+    if (this.echoes.isEcho(publication)) {
+      this.count(topic, 'loop');
+      return SUCCESS;
+    }
+    const copy = identifiers?.length === 1 && this.mayHaveCopies(topic) ? this.copyOf(topic, identifiers[0]) : null;
+    if (copy !== null && this.copies.absorb(publication, copy)) return SUCCESS;
+    const code = this.route(publication, identifiers, takers);
+    if (copy !== null && code === SUCCESS) this.copies.published(publication, copy);
+    return code;
+  }
+
+  private mayHaveCopies(topic: string): boolean {
+    if (this.transparent !== null) return true;
+    if (this.options.protoVer !== null || this.rules.length < 2) return false;
+    let count = 0;
+    for (const { mapper } of this.rules) if (mapper.matches(topic)) count++;
+    return count > 1;
+  }
+
+  /**
+   * What tells this copy from the others of its message. The first matching rule also takes the copies for mirrored
+   * filters, and counts as 0 wherever a reload moves it. Each later rule publishes its own copy, and gets null.
+   */
+  private copyOf(topic: string, identifier: number): number | null {
+    const rule: SubscriptionRule | undefined = this.rules[identifier - 1];
+    if (rule === undefined) return identifier;
+    return this.firstMatch || rule === this.ruleFor(topic) ? 0 : null;
+  }
+
+  private route(
+    publication: Publication,
+    identifiers: readonly number[] | null,
+    takers: Takers | null,
+  ): number | Deferred {
+    const { topic, buffer, payloadStart, payloadEnd, properties } = publication;
+    const identified = identifiers === null ? null : this.byIdentifiers(publication, identifiers, takers);
+    if (identified !== null) return identified;
+    // A kept session may hold messages with the identifiers of an earlier list of rules.
+    const rule = this.ruleFor(topic);
+    if (rule !== null) return this.accept(rule, publication);
+    if (this.transparent?.wants(topic) === true) {
+      this.traced.take('keep', buffer, payloadStart, payloadEnd, properties);
+      const outcome = this.publish(topic, publication, this.retains(publication, true), MIRRORED);
+      return outcome.kind === 'accepted' ? SUCCESS : outcome.kind === 'later' ? outcome : outcome.reasonCode;
+    }
+    this.unmatched.value++;
+    this.parts.metrics.drops.report('unmatched', topic, this.source, '');
+    this.warn('warn', 'MQB-UNMATCHED', { ...this.labels, topic });
+    return SUCCESS;
+  }
+
+  isRetained(topic: string): boolean {
+    return this.retainedTopics.has(topic);
+  }
+
+  skip(topic: string, reason: DropReason, bytes: number): void {
+    this.count(topic, reason);
+    this.warn('warn', 'MQB-DROPPED', { ...this.labels, reason, topic, bytes });
+  }
+
+  /** Counts a drop for the first rule that matches. */
+  private count(topic: string, reason: DropReason): void {
+    const counters = this.ruleFor(topic)?.counters;
+    (counters?.matched ?? this.unmatched).value++;
+    counters?.drop(reason === 'store-full' ? 'refused' : reason);
+    this.parts.metrics.drops.report(reason, topic, this.source, '');
+  }
+
+  private ruleFor(topic: string): SubscriptionRule | null {
+    for (const rule of this.rules) if (rule.mapper.matches(topic)) return rule;
+    return null;
+  }
+
+  /** Subscription Identifiers select the rules, but the topic is still checked. Returns null if none matches. */
+  private byIdentifiers(
+    publication: Publication,
+    identifiers: readonly number[],
+    takers: Takers | null,
+  ): number | Deferred | null {
+    if (this.firstMatch) return null;
+    let code: number | null = null;
+    for (const identifier of identifiers) {
+      const rule: SubscriptionRule | undefined = this.rules[identifier - 1];
+      if (rule?.mapper.matches(publication.topic) !== true) continue;
+      const own = takers === null ? this.accept(rule, publication) : this.acceptOnce(rule, publication, takers);
+      if (typeof own !== 'number') return own;
+      // A message that any rule has published counts as accepted.
+      code = Math.min(code ?? own, own);
+    }
+    return code;
+  }
+
+  private acceptOnce(rule: SubscriptionRule, publication: Publication, takers: Takers): number | Deferred {
+    const { remoteTopic } = rule.options;
+    const earlier = takers.get(remoteTopic);
+    if (earlier !== undefined && earlier?.refused !== true) {
+      if (earlier?.open === true) this.also(earlier);
+      return SUCCESS;
+    }
+    const others = this.hold;
+    this.hold = null;
+    const code = this.accept(rule, publication);
+    if (code === SUCCESS) takers.set(remoteTopic, this.hold);
+    this.also(others);
+    return code;
+  }
+
+  private accept(rule: SubscriptionRule, publication: Publication): number | Deferred {
+    const { counters, options, mapper } = rule;
+    const { buffer, payloadStart, payloadEnd, properties } = publication;
+    // No Local only stops direct echoes; this catches longer loops.
+    if (options.noLocal && this.options.loopGuard && this.trail.crossed(properties, publication.topic))
+      return this.drop(counters, 'loop', publication.topic, SUCCESS);
+    const topic = mapper.mapMessage(publication.topic, buffer, payloadStart, payloadEnd, options.fallbackTopic);
+    if (typeof topic !== 'string') {
+      const reason = topic === null ? 'invalid-topic' : 'missing-field';
+      return this.drop(counters, reason, publication.topic, TOPIC_NAME_INVALID);
+    }
+    const { traced } = this;
+    traced.take(options.trace ?? 'keep', buffer, payloadStart, payloadEnd, properties);
+    const bytes = traced.end - traced.start;
+    const retain = options.retain ?? this.retains(publication, options.retainAsPublished);
+    const outcome = this.publish(topic, publication, retain, options);
+    if (outcome.kind === 'later') return outcome;
+    counters.matched.value++;
+    if (outcome.kind === 'rejected') {
+      counters.drop(failureLabel(outcome));
+      return outcome.reasonCode;
+    }
+    counters.forwarded.value++;
+    counters.bytes.value += bytes;
+    return SUCCESS;
+  }
+
+  /**
+   * A remote sets RETAIN on the values that it sends for a new subscription, but may clear it on their updates. These
+   * get the flag back, or later local subscribers would get the first value for ever. The bridge bit is no help here:
+   * NanoMQ and aedes accept it, and clear the flag all the same.
+   */
+  private retains({ topic, retain }: Publication, asPublished: boolean): boolean {
+    const { retainedTopics } = this;
+    if (this.version === 5 && asPublished) return retain;
+    if (!retain) return retainedTopics.size > 0 && retainedTopics.has(topic);
+    remember(retainedTopics, topic, true, MAX_RETAINED_TOPICS);
+    return true;
+  }
+
+  /** Nothing keeps these values up to date any more, and the next subscriber would get them before the remote's. */
+  private forgetMirrored(topicFilter: string): void {
+    const { broker } = this.parts;
+    for (const { topic, origin } of [...(broker.retained?.(topicFilter) ?? [])]) {
+      if (origin.bridge !== this.source || this.transparent?.wants(topic) === true) continue;
+      if (!this.rules.some(({ localFilter }) => matches(localFilter, topic))) broker.forgetRetained?.(topic);
+    }
+  }
+
+  private drop(counters: RuleCounters, reason: DropReason, topic: string, reasonCode: number): number {
+    counters.matched.value++;
+    counters.drop(reason);
+    this.parts.metrics.drops.report(reason, topic, this.source, '');
+    return reasonCode;
+  }
+
+  /** Publishes the contents of `traced`. `asked`: the options of the subscription. */
+  private publish(topic: string, from: Publication, retain: boolean, asked: RetainOptions): PublishOutcome {
+    const { qos, delayMs } = from;
+    const { client, options } = this;
+    if (client === null) return { kind: 'later', reason: 'stopped', reasonCode: 0x80, ready: null };
+    const { bytes, start, end } = this.traced;
+    const properties = forResponder(this.traced.properties, this.forwards);
+    const marked =
+      options.loopGuard && this.version === 5 ? this.trail.marked(properties, from.topic, topic) : properties;
+    const key = from.retain && this.version === 5 && asked.retainAsPublished ? `${from.topic}\0${topic}` : null;
+    const isUpdate = key !== null && (asked.retainHandling === 2 || this.fetchedTopics.has(key));
+    // Otherwise RETAIN may mark a value that the remote has had for an unknown time.
+    const isOld = from.retain && !isUpdate;
+    const filter = asked.remoteTopic ?? null;
+    const isFetched = isOld && this.fetches.isAwaited(filter, from.topic, topic);
+    const arrived = isFetched ? FETCHED_TIME : isOld ? UNKNOWN_TIME : null;
+    const outcome = client.publish(topic, bytes, start, end, qos, retain, marked, delayMs, false, arrived);
+    if (outcome.kind !== 'accepted') return outcome;
+    if (isFetched) this.fetches.serve(filter, from.topic, topic);
+    if (key !== null && !isUpdate) remember(this.fetchedTopics, key, true, MAX_RETAINED_TOPICS);
+    this.also(outcome.hold);
+    return outcome;
+  }
+
+  /** Several rules may have published: the acknowledgement waits for all of them. */
+  private also(hold: Hold | null): void {
+    const before = this.hold;
+    this.hold = hold ?? before;
+    if (hold === null || before === null) return;
+    const both = new Hold(hold.delayMs);
+    both.follow(before);
+    both.follow(hold);
+    this.hold = both;
+  }
+
+  // ---- subscriptions
+
+  private take(options: MqttBridgeOptions): void {
+    this.options = options;
+    this.rules = options.subscription.map((rule, i) => new SubscriptionRule(i, rule, options.name, this.parts.metrics));
+    this.subscribed = false;
+  }
+
+  /** @param kept the remote has all subscriptions, so only those that fetch retained messages are repeated */
+  private subscribeAll(kept: boolean): void {
+    this.subscribed = true;
+    const { identifier } = this.options.subProperties;
+    for (const [index, { options }] of this.rules.entries()) {
+      const { remoteTopic: topicFilter, qos, retainAsPublished, retainHandling } = options;
+      // A session keeps nothing at QoS 0: only the retained messages tell what has changed meanwhile.
+      if (kept && !(options.stored ?? qos === 0)) continue;
+      const noLocal = options.noLocal && !isShared(topicFilter); // [MQTT-3.8.3-4]
+      // Without proto_ver, the version must not decide which rules apply. So the identifier names none, the first
+      // matching rule takes the message as with 3.1.1, and copies.ts takes its copies.
+      const own = this.options.protoVer === null ? identifierOf(topicFilter) : index + 1;
+      this.subscribe({ topicFilter, qos, noLocal, retainAsPublished, retainHandling }, identifier ?? own);
+    }
+  }
+
+  private subscribe(request: SubscriptionRequest, identifier: number): void {
+    const { topicFilter } = request;
+    this.removed.delete(topicFilter);
+    this.ungranted.set(topicFilter, request);
+    this.requests.submit({
+      what: `the subscription to ${JSON.stringify(topicFilter)}`,
+      publishes: false,
+      send: (connection, packetId) => {
+        if (!this.session.filters.has(topicFilter)) this.copies.forget(topicFilter);
+        this.session.subscribing(topicFilter);
+        this.fetchedTopics.clear();
+        this.fetches.subscribing(topicFilter, this.version < 5 ? 0 : request.retainHandling);
+        if (request.retainHandling !== 2 || this.version < 5) this.parts.fetching?.(this.source);
+        const lowered = { ...request, qos: Math.min(request.qos, this.options.maxQos) as Qos };
+        const told = connection.identifiersAvailable ? identifier : 0;
+        connection.send(subscribePacket(this.options, connection.version, packetId, lowered, told));
+      },
+      wanted: () => this.ungranted.get(topicFilter) === request,
+      done: (outcome) => this.answered(request, outcome),
+    });
+  }
+
+  private answered(request: SubscriptionRequest, outcome: RequestOutcome): void {
+    const { topicFilter } = request;
+    // Messages that waited in the session may have come since the SUBSCRIBE.
+    this.fetchedTopics.clear();
+    const refused = typeof outcome === 'number' && outcome < 0x80 ? null : outcomeText(outcome);
+    this.fetches.answered(topicFilter, refused === null);
+    for (const rule of this.rules) if (rule.options.remoteTopic === topicFilter) rule.refused = refused;
+    if (refused !== null)
+      this.parts.log('warn', 'MQB-REFUSED', { ...this.labels, topic: topicFilter, reason: refused });
+    else if (this.ungranted.get(topicFilter) === request) this.ungranted.delete(topicFilter);
+  }
+
+  private unsubscribe(topicFilter: string): void {
+    this.ungranted.delete(topicFilter);
+    this.removed.add(topicFilter);
+    this.fetches.unsubscribing(topicFilter);
+    if (this.transparent !== null) this.forgetMirrored(topicFilter);
+    this.requests.submit({
+      what: `the end of the subscription to ${JSON.stringify(topicFilter)}`,
+      publishes: false,
+      send: (connection, packetId) =>
+        connection.send({ type: UNSUBSCRIBE, packetId, topicFilters: [topicFilter], properties: null }),
+      wanted: () => this.removed.has(topicFilter),
+      done: (outcome) => {
+        this.copies.forget(topicFilter);
+        if (outcome !== 'silent' && this.removed.delete(topicFilter)) this.session.unsubscribed(topicFilter);
+      },
+    });
+  }
+}

@@ -1,0 +1,61 @@
+// Notices when the remote's Receive Maximum, and not the line, keeps a bridge from catching up. mosquitto allows 20
+// messages for each round trip over MQTT 5, but has no such limit for QoS 1 over 3.1.1. It also notices when the
+// traffic would fit into that window again. Pure. Source: docs/concepts/mqtt-bridges.md, "The MQTT version".
+
+const PERIOD_MS = 1000;
+/** From this size on, 3.1.1 would gain little (outgoing/window.ts). */
+const LARGE_WINDOW = 128;
+/** Below this round trip, a delay comes from a busy machine. */
+const SHORT_LINE_MS = 10;
+/** What delayed acknowledgements of TCP may add to a round trip. */
+const TCP_DELAY_MS = 50;
+/** The window is too small if the backlog grows in this many periods in a row, or needs BACKLOG_PERIODS to clear. */
+const GROWING_PERIODS = 3;
+const BACKLOG_PERIODS = 30;
+/** It is large enough again when half of it would have done for this many periods in a row. */
+const CALM_PERIODS = 600;
+
+/** What the sender has now, and what the remote has acknowledged so far. */
+export interface SenderCounts {
+  readonly length: number;
+  readonly inflight: number;
+  readonly acknowledgedCount: number;
+}
+
+/** One for each connection. */
+export class WindowWatch {
+  readonly receiveMaximum: number;
+  private period: { readonly sinceMs: number; readonly length: number; readonly acknowledged: number } | null = null;
+  /** Periods in a row in which the window was the limit and the backlog grew, and in which it had room to spare. */
+  private growing = 0;
+  private calm = 0;
+  private isFarBehind = false;
+
+  /** @param receiveMaximum what the remote announces over MQTT 5 */
+  constructor(receiveMaximum: number) {
+    this.receiveMaximum = receiveMaximum;
+  }
+
+  get isTooSmall(): boolean {
+    return this.receiveMaximum < LARGE_WINDOW && (this.growing >= GROWING_PERIODS || this.isFarBehind);
+  }
+
+  get suffices(): boolean {
+    return this.calm >= CALM_PERIODS;
+  }
+
+  tick(nowMs: number, { length, inflight, acknowledgedCount }: SenderCounts, roundTripMs: number): void {
+    const { period, receiveMaximum } = this;
+    if (period !== null && nowMs - period.sinceMs < PERIOD_MS) return;
+    this.period = { sinceMs: nowMs, length, acknowledged: acknowledgedCount };
+    if (period === null) return;
+    const passed = acknowledgedCount - period.acknowledged;
+    // The time in which one window of messages has passed. A slow line or remote takes much more than a round trip.
+    const windowMs = ((nowMs - period.sinceMs) * receiveMaximum) / passed;
+    const isLong = Math.min(roundTripMs, windowMs) >= SHORT_LINE_MS;
+    const limits = isLong && inflight >= receiveMaximum && windowMs <= 2 * roundTripMs + TCP_DELAY_MS;
+    this.growing = limits && length > period.length ? this.growing + 1 : 0;
+    this.isFarBehind = limits && length > BACKLOG_PERIODS * passed;
+    this.calm = windowMs >= 2 * roundTripMs && length <= receiveMaximum ? this.calm + 1 : 0;
+  }
+}

@@ -1,0 +1,85 @@
+// Recognizes the bridge's own messages when the remote sends them back. Before MQTT 5, no subscription option prevents
+// that, only the bridge bit, which a remote may refuse or ignore.
+import type { Publication } from '../../../mqtt/message.ts';
+import { levels, parseShare } from '../../../mqtt/topic.ts';
+import { intersect } from '../../../mqtt/topic-sets.ts';
+import type { ConnectForm } from '../line/connect.ts';
+import type { RemoteMessage } from '../line/connection.ts';
+import type { Requests } from '../line/requests.ts';
+import type { MqttBridgeOptions, MqttForward } from '../options.ts';
+import { mappedFilter } from '../topic.ts';
+import { EchoTest } from './echo-test.ts';
+import { EchoFilter } from './loops.ts';
+
+export class Echoes {
+  private readonly requests: Requests;
+  private readonly mono: () => number;
+  private readonly mark: string;
+  private readonly filter = new EchoFilter();
+  /** By the URL of the server. */
+  private readonly tests = new Map<string, EchoTest>();
+  /** That of the current server; null without the bridge bit. */
+  private test: EchoTest | null = null;
+  /** The remote was not asked to hold the bridge's messages back, although the options want that. */
+  private isUnasked = false;
+
+  constructor(requests: Requests, mono: () => number, mark: string) {
+    this.requests = requests;
+    this.mono = mono;
+    this.mark = mark;
+  }
+
+  attach(options: MqttBridgeOptions, { version, bridgeBit }: ConnectForm, url: string, resumed: boolean): void {
+    this.isUnasked = version < 5 && options.noLocalV4 && !bridgeBit;
+    this.test = bridgeBit ? (this.tests.get(url) ?? new EchoTest(options, this.requests, this.mono, this.mark)) : null;
+    if (this.test !== null) this.tests.set(url, this.test);
+    this.filter.opened(resumed, this.mono());
+  }
+
+  /** Call while connected, with each new set of rules. */
+  review(options: MqttBridgeOptions): void {
+    if (this.test !== null && mayEcho(options)) this.test.start();
+  }
+
+  /** Whether sent() needs the messages that the bridge subscribes to. */
+  get isWatching(): boolean {
+    return this.areExpected || this.test?.isRunning === true;
+  }
+
+  sent({ topic, payload, payloadStart, payloadEnd }: RemoteMessage): void {
+    this.filter.sent(topic, payload, payloadStart, payloadEnd);
+  }
+
+  isTest(publication: Publication): boolean {
+    return this.test?.take(publication) === true;
+  }
+
+  isEcho({ topic, buffer, payloadStart, payloadEnd }: Publication): boolean {
+    return this.areExpected && this.filter.isEcho(topic, buffer, payloadStart, payloadEnd);
+  }
+
+  tick(nowMs: number): void {
+    this.filter.tick(nowMs);
+    this.test?.tick(nowMs);
+  }
+
+  detach(): void {
+    this.test?.detach();
+  }
+
+  private get areExpected(): boolean {
+    return this.isUnasked || this.test?.hasEchoed === true;
+  }
+}
+
+/** Whether the bridge may subscribe to a topic on which it publishes. */
+function mayEcho({ forwards, subscription, transparent, batch }: MqttBridgeOptions): boolean {
+  const sent = batch ? [batch.topic] : forwards.filter(({ localTopic }) => localTopic !== '').map(remoteFilterOf);
+  if (transparent) return sent.length > 0;
+  const fetched = subscription.map(({ remoteTopic }) => levels(parseShare(remoteTopic)?.topicFilter ?? remoteTopic));
+  return sent.map(levels).some((one) => fetched.some((other) => intersect(one, other) !== null));
+}
+
+function remoteFilterOf({ localTopic: filter, remoteTopic: target, prefix, suffix }: MqttForward): string {
+  return mappedFilter({ filter, target, prefix, suffix });
+}
