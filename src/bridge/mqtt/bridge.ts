@@ -14,7 +14,6 @@
 
 import { randomBytes } from 'node:crypto';
 import { sleep, type Timer } from '../../base/clock.ts';
-import { errorText } from '../../base/errors.ts';
 import { limitLog } from '../../base/log/log.ts';
 import type { Cell } from '../../base/metrics.ts';
 import { maskUrl } from '../../base/net/url.ts';
@@ -23,7 +22,6 @@ import { AWAY_TOPIC, NOTICE_PACKET_ID } from '../../mqtt/codec/batch.ts';
 import type { Publication } from '../../mqtt/message.ts';
 import { PUBCOMP, PUBREL } from '../../mqtt/packet-type.ts';
 import { type AssuredRoom, limitsOf, type Queue, type QueueLimits, type QueueUser } from '../../queue/queue.ts';
-import type { Connection } from '../../transport/transport.ts';
 import {
   type BridgeInstance,
   type BridgeOptions,
@@ -39,34 +37,19 @@ import { KeptValues } from './incoming/kept-values.ts';
 import { RemoteReceiver } from './incoming/receiver.ts';
 import { Subscriptions } from './incoming/subscriptions.ts';
 import { SideChannel } from './line/channel.ts';
-import {
-  connectPacket,
-  maxIncomingBytes,
-  refusedWillAdvice,
-  remoteTarget,
-  sameConnection,
-  unansweredText,
-  willAdvice,
-} from './line/connect.ts';
+import { sameConnection } from './line/connect.ts';
 import {
   type ConnectionEnd,
-  type ConnectionEvents,
   type Flaw,
-  type LineState,
   PUBLISH_IDS,
-  RemoteConnection,
+  type RemoteConnection,
   UNRELATED_ENDS,
 } from './line/connection.ts';
-import { FreshStart } from './line/fresh-start.ts';
-import { certificateDoubt, isLockout } from './line/lockout.ts';
-import { connectForms } from './line/negotiation.ts';
+import { BridgeLine, GOODBYE_MS, type LineUser } from './line/line.ts';
 import { notifyLocally, remoteNotification } from './line/notifications.ts';
-import { credentialsOf, dialectOf } from './line/presets.ts';
-import { type DialEvents, Reconnector } from './line/reconnect.ts';
+import { dialectOf } from './line/presets.ts';
 import { outcomeText, Requests } from './line/requests.ts';
 import type { RemoteSession } from './line/session.ts';
-import { SizeSuspicion } from './line/size-suspicion.ts';
-import { WindowWatch } from './line/window-watch.ts';
 import { BridgeTrail } from './loops/trail.ts';
 import type { MqttForward, MqttParts, MqttSubscription } from './options.ts';
 import type { BridgeSender, SenderEvents } from './outgoing/bridge-sender.ts';
@@ -80,8 +63,6 @@ import { Stamper } from './stamps.ts';
 const WARN_EVERY_MS = 1000;
 /** Poll interval while stop() drains the queue. */
 const DRAIN_MS = 20;
-/** Time allowed for sending DISCONNECT. */
-const GOODBYE_MS = 500;
 /** A longer outage no longer counts as a reconnect: publishers then stop waiting for a full queue. */
 const ABSENCE_MS = 5000;
 /** Failures without any acknowledgement for this long are a stall. */
@@ -114,7 +95,7 @@ export function queueLimits(options: MqttBridgeOptions, durable: boolean, draini
   return limitsOf(queue, { maxCount: maxSendQueueLen ?? 0, assured, withTaken: true, overflow, atShare: 'refuse' });
 }
 
-export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents, ForwardsHost {
+export class MqttBridge implements BridgeInstance, LineUser, ForwardsHost {
   options: MqttBridgeOptions;
   readonly clientId: string;
   readonly sender: BridgeSender;
@@ -122,9 +103,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
   readonly stamper: Stamper | null;
   readonly losses: UnreportedLosses | null = null;
   readonly subscriptions: Subscriptions;
-  /** The connection, once the remote has accepted it. */
-  link: RemoteConnection | null = null;
-  isSwitching = false;
+  readonly line: BridgeLine;
   private state: BridgeState = 'starting';
   private lastError: string | null = null;
   /** Why a connected bridge makes no progress; null = it does. */
@@ -134,37 +113,24 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
   private readonly parts: MqttParts;
   private readonly queue: Queue;
   private readonly session: RemoteSession;
-  private readonly freshStart: FreshStart;
   private readonly labels: { readonly bridge: string; readonly type: 'mqtt' };
   private readonly connects: Cell;
-  private readonly line: LineState;
-  private readonly reconnector: Reconnector;
   private readonly requests: Requests;
   private readonly forwards: Forwards;
   private readonly retained: RetainedOrder;
   private readonly orphans: OrphanedIds;
   private readonly queueUser: QueueUser;
   private client: LocalClient | null = null;
-  private connection: RemoteConnection | null = null;
   private receiver: RemoteReceiver | null = null;
   /** Whether the remote takes messages, or did a moment ago. */
   private draining = true;
   private absence: Timer | null = null;
-  /** Monotonic time at which this connection is to be replaced. */
-  private renewMs = Number.POSITIVE_INFINITY;
-  /** The version that the bridge is changing to, or has changed to, because of the remote's window. */
-  private chosenVersion: 4 | 5 | null = null;
-  private windowWatch: WindowWatch | null = null;
-  private warnedOfWindow = false;
   private connectedAt: number | null = null;
   private deaf = false;
   private stopped = false;
   /** The state and error that were last logged, and whether that was a failure. */
   private logged = '';
   private warned = false;
-  private warnedOfFallback = false;
-  /** The session that the remote will report is an empty one, which a trial (line/negotiation.ts) has begun. */
-  private trialBeganSession = false;
 
   /** @param kept state that outlives this instance */
   constructor(options: MqttBridgeOptions, parts: MqttParts, { queue, session }: BridgeHoldings) {
@@ -174,20 +140,13 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     this.parts = parts;
     this.queue = queue;
     this.session = session;
-    this.freshStart = new FreshStart(options.impliedSession === true, session);
     this.labels = labels;
     // 3.1 allows at most 23 characters.
     this.clientId = options.clientId || `tidegate-${randomBytes(4).toString('hex')}`;
     this.connects = metrics.cell(BRIDGE_METRICS.connects, labels);
-    this.line = {
-      timeoutScale: { timeouts: 0 },
-      sizes: new SizeSuspicion(),
-      sentBytes: metrics.cell(BRIDGE_METRICS.wireSent, labels),
-      receivedBytes: metrics.cell(BRIDGE_METRICS.wireReceived, labels),
-    };
+    this.line = new BridgeLine(this, parts, session);
     const warn = limitLog(log, () => clock.mono(), WARN_EVERY_MS);
     const trail = new BridgeTrail();
-    this.reconnector = new Reconnector(options, parts, this);
     this.requests = new Requests(options.ackTimeoutMs, () => clock.mono(), dialectOf(options).subscribeIntervalMs);
     const forwards = new Forwards(options, parts, warn, queue, trail, this);
     const subscriptions = new Subscriptions(options, parts, warn, this.requests, trail, session, forwards);
@@ -240,6 +199,10 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     metrics.read(BRIDGE_METRICS.queued, () => this.sender.bytes + (this.link?.unsentBytes ?? 0), labels);
   }
 
+  private get link(): RemoteConnection | null {
+    return this.line.link;
+  }
+
   // ---- the instance
 
   take(): void {
@@ -268,7 +231,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     }
     this.stamper?.start();
     this.sender.dispatcher.start();
-    this.reconnector.dial();
+    this.line.start();
   }
 
   change(options: BridgeOptions): boolean {
@@ -298,7 +261,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
   async stop(deadlineMs: number, replaced: boolean): Promise<void> {
     if (this.stopped) return;
     this.stopped = true;
-    this.reconnector.stop();
+    this.line.stop();
     this.stopInput();
     this.forwards.stopWithholding();
     this.queue.releasePublishers();
@@ -318,7 +281,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
   status(): BridgeStatus {
     const { options, sender, link, state, forwards, subscriptions, line } = this;
     const denied = deniedText(this.client?.deniedTopic() ?? null);
-    const problem = forwards.loopError ?? this.stall ?? line.sizes.problem(this.parts.clock.mono());
+    const problem = forwards.loopError ?? this.stall ?? line.state.sizes.problem(this.parts.clock.mono());
     const trouble = state === 'connected' ? problem : null;
     link?.count();
     return {
@@ -329,7 +292,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
       lastError: trouble ?? this.lastError ?? denied,
       options,
       clientId: this.clientId,
-      endpoints: this.reconnector.endpoints(state, this.lastError, this.connection?.name ?? null),
+      endpoints: line.endpoints(state, this.lastError),
       peers: [],
       rules: forwards.rules.map((rule, index) => rule.counters.view(index)),
       refused: 0,
@@ -342,8 +305,8 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
         inflight: sender.inflight,
         connects: this.connects.value,
         connectedAt: this.connectedAt,
-        sentBytes: line.sentBytes.value,
-        receivedBytes: line.receivedBytes.value,
+        sentBytes: line.state.sentBytes.value,
+        receivedBytes: line.state.receivedBytes.value,
       },
     };
   }
@@ -388,12 +351,12 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
 
   /** Ends the connection in good order, so that the remote does not publish the will. */
   private hangUp(endsSession = false): void {
-    const { link, connection } = this;
+    const { link } = this;
     const down = remoteNotification(this.options, this.clientId, false);
     if (link !== null && down !== null && !this.requests.singly) link.publish(down, this.requests.freeId(), false);
-    connection?.close(GOODBYE_MS, endsSession);
+    this.line.hangUp(endsSession);
     this.orphans.detach(false);
-    this.line.sizes.ended(false, this.parts.clock.mono());
+    this.line.state.sizes.ended(false, this.parts.clock.mono());
     this.release();
     if (link !== null) this.announce(false, link);
   }
@@ -401,57 +364,20 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
   private release(): void {
     this.receiver?.close();
     this.receiver = null;
-    this.connection = null;
-    this.link = null;
   }
 
   // ---- the connection
 
-  dialled(socket: Connection): void {
-    const { options, parts, reconnector } = this;
-    const connection = new RemoteConnection(socket, reconnector.form, options, parts, this.line, this);
-    const { renewMs, ...credentials } = credentialsOf(options, reconnector.url, parts.clock.now());
-    this.connection = connection;
-    this.renewMs = parts.clock.mono() + (renewMs ?? Number.POSITIVE_INFINITY);
-    parts.turn.enter();
-    try {
-      const maxBytes = maxIncomingBytes(options);
-      const connect = connectPacket({ ...options, ...credentials }, this.clientId, maxBytes, reconnector.form);
-      const cleanStart = connect.cleanStart || this.freshStart.discards(reconnector.url, connect.version);
-      connection.start({ ...connect, cleanStart });
-    } catch (error) {
-      connection.close(0);
-      this.ended({ kind: 'refused', reason: errorText(error), reasonCode: 0 });
-    }
-    parts.turn.leave();
-  }
-
-  undialled(state: 'retrying' | 'error', reason: string): void {
-    this.restartProbes();
-    this.failed(state, reason, null, false);
-  }
-
-  /** A hub that comes back has forgotten what it refused (admission/resumption.ts), so no probe may come first. */
-  private restartProbes(): void {
+  unconnected(state: 'retrying' | 'error', reason: string, wasDialled: boolean): void {
+    if (wasDialled) this.subscriptions.detach(false);
+    // A hub that comes back has forgotten what it refused (admission/resumption.ts), so no probe may come first.
     if (this.direct === null) this.sender.dispatcher.retryNow(false);
+    this.failed(state, reason, false);
   }
 
-  opened(present: boolean): void {
-    const { connection, options, parts, reconnector, requests } = this;
-    if (connection === null) return;
-    const { version, bridgeBit } = connection;
-    const isUsable = this.freshStart.opened(reconnector.url, version, present);
-    const identity = `${this.clientId} ${reconnector.url}`;
-    const resumed = isUsable && this.session.opened(identity, present) && !this.trialBeganSession;
-    const isTrial = !reconnector.opened();
-    this.trialBeganSession = isTrial && !resumed;
-    if (isTrial || !isUsable) {
-      connection.close(GOODBYE_MS);
-      this.release();
-      if (!isTrial) reconnector.redial();
-      return;
-    }
-    this.link = connection;
+  connected(connection: RemoteConnection): void {
+    const { options, parts, requests } = this;
+    const { isResumed: resumed, keepsSession } = connection.terms;
     this.receiver = new RemoteReceiver(connection, options, parts, this.session, this.subscriptions);
     this.receiver.deaf = this.deaf;
     if (resumed && options.impliedSession) this.receiver.keptValues = new KeptValues(connection, options);
@@ -460,17 +386,6 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     this.absence?.cancel();
     this.absence = null;
     if (this.stall === null) this.setDraining(true);
-    const isByChoice = this.startWindowWatch(connection);
-    const [best] = connectForms(options);
-    if ((version !== best.version || bridgeBit !== best.bridgeBit) && !isByChoice && !this.warnedOfFallback) {
-      this.warnedOfFallback = true;
-      parts.log('warn', 'MQB-FALLBACK', {
-        ...this.labels,
-        server: maskUrl(reconnector.url),
-        proto_ver: version,
-        bridge_bit: bridgeBit,
-      });
-    }
     this.enter('connected', null, { remote: connection.name, resumed, queued: this.sender.length });
     this.forwards.overload.connected();
     this.orphans.attach(connection, resumed);
@@ -478,12 +393,11 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     this.subscriptions.channel?.subscribe();
     // First, or a subscription could fetch the retained 0 of the will.
     this.notifyRemote();
-    this.subscriptions.attach(connection, reconnector.url, resumed);
+    this.subscriptions.attach(connection.terms, this.line.url);
     requests.flush();
-    // mosquitto takes the bridge bit, so a remote that does not is another broker.
-    this.sender.attach(connection, resumed, bridgeBit || (!options.noLocalV4 && options.preset === 'none'));
+    this.sender.attach(connection);
     this.announce(true, connection);
-    if (this.client !== null) this.forwards.takeRetained(this.client, !resumed && !options.cleanStart);
+    if (this.client !== null) this.forwards.takeRetained(this.client, !resumed && keepsSession);
   }
 
   message(publication: Publication, flaw: Flaw | null): void {
@@ -515,21 +429,16 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     this.requests.tick(nowMs);
     this.requests.flush();
     this.watchProgress(sender.tick(nowMs) ?? this.blockage);
-    this.watchWindow(nowMs);
-    if (nowMs >= this.renewMs && this.link !== null && !this.stopped) this.renew(nowMs);
+    if (this.direct !== null) this.line.watchWindow(nowMs, this.direct);
+    if (nowMs >= this.line.renewMs && this.link !== null && !this.stopped) this.renew(nowMs);
     return sender.inflight > 0 || this.requests.singly;
   }
 
-  ended(end: ConnectionEnd): void {
-    const { link, requests } = this;
+  lost(link: RemoteConnection, end: ConnectionEnd): void {
+    const { requests } = this;
     const { kind } = end;
     this.release();
-    if (link !== null) this.chosenVersion = null;
-    this.subscriptions.detach(link !== null);
-    if (link === null) {
-      this.unopened(end);
-      return;
-    }
+    this.subscriptions.detach(true);
     const unrelated = UNRELATED_ENDS.has(end.reasonCode);
     const provoked = kind === 'closed' && !unrelated;
     const blameless = this.orphans.detach(provoked) || requests.pending || unrelated;
@@ -540,89 +449,31 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     if (this.sender.length > 0) this.watchProgress(blocked ?? end.reason);
     this.announce(false, link);
     this.expectReturn();
-    const advice = this.line.sizes.ended(provoked, this.parts.clock.mono());
+    const advice = this.line.state.sizes.ended(provoked, this.parts.clock.mono());
     let reason = end.reason + advice;
     if (request !== null) reason = `${end.reason} on ${request}`;
     else if (blocked !== null && !blameless && advice === '') reason = blocked;
-    this.failed(kind === 'protocol' ? 'error' : 'retrying', reason, end, mended);
+    this.failed(kind === 'protocol' ? 'error' : 'retrying', reason, mended);
   }
 
-  /** An attempt has ended without a session. */
-  private unopened(end: ConnectionEnd): void {
-    const { options, reconnector, parts } = this;
-    const { form, url } = reconnector;
-    const hasLowerForm = form.bridgeBit || (form.version === 5 && options.protoVer === null);
-    const { kind, reason, reasonCode } = end;
-    const doubt = kind === 'closed' ? certificateDoubt(remoteTarget(url, options), reason, parts.clock.now()) : null;
-    const unexplained = kind === 'closed' && doubt?.certain !== true;
-    const transient = unexplained || kind === 'abandoned' || (kind === 'version' && hasLowerForm);
-    const connect = connectPacket(options, this.clientId, 0, form);
-    const refusal = kind === 'refused' ? refusedWillAdvice(connect, reasonCode) : '';
-    const advice = unexplained ? willAdvice(connect, options) : refusal;
-    const certain = doubt?.certain === true || isLockout(reasonCode) || (kind === 'version' && !hasLowerForm);
-    if (certain || (doubt !== null && options.tls?.cert)) reconnector.lockedOut(certain);
-    const text = end.foreign ?? unansweredText(end, options, form, doubt) + advice;
-    this.restartProbes();
-    this.failed(transient ? 'retrying' : 'error', text, end, false);
-  }
-
-  private failed(state: 'retrying' | 'error', error: string, end: ConnectionEnd | null, mended: boolean): void {
-    this.isSwitching = false;
+  private failed(state: 'retrying' | 'error', error: string, mended: boolean): void {
     if (this.stopped) return;
-    const server = maskUrl(this.reconnector.url);
-    this.enter(state, error, { server, error, again_ms: this.reconnector.again(end, mended) });
+    const server = maskUrl(this.line.url);
+    this.enter(state, error, { server, error, again_ms: this.line.again(mended) });
   }
 
   /** Replaces the connection, for a new token or another version, at a moment when no message is in flight. */
   private renew(nowMs: number): void {
     const { sender } = this;
     sender.stopSending();
-    if (sender.inflight + (this.receiver?.unanswered ?? 0) > 0 && nowMs < this.renewMs + RENEW_DRAIN_MS) return;
+    if (sender.inflight + (this.receiver?.unanswered ?? 0) > 0 && nowMs < this.line.renewMs + RENEW_DRAIN_MS) return;
     this.hangUp();
     this.subscriptions.detach(true);
     this.requests.detach(false);
     sender.detach({ kind: 'abandoned', reason: 'the connection was replaced', reasonCode: 0 }, true);
     this.expectReturn();
     this.state = 'starting';
-    this.isSwitching = this.chosenVersion !== null;
-    if (this.chosenVersion === 4) this.reconnector.leaveFive();
-    if (this.isSwitching) this.reconnector.redial();
-    else this.reconnector.again(null, true);
-  }
-
-  /** Returns whether the new connection has 3.1.1 because of the remote's window. */
-  private startWindowWatch({ version, receiveMaximum }: RemoteConnection): boolean {
-    const hasChosenOlder = this.chosenVersion === 4;
-    // If the remote has not taken 3.1.1, it is not asked again while this connection lasts.
-    const watched = hasChosenOlder === version < 5 ? (receiveMaximum ?? this.windowWatch?.receiveMaximum) : undefined;
-    this.windowWatch = watched === undefined ? null : new WindowWatch(watched);
-    this.chosenVersion = null;
-    this.isSwitching = false;
-    return hasChosenOlder && version < 5;
-  }
-
-  /** Changes to 3.1.1 while the remote's Receive Maximum is too small for the line, and back afterwards. */
-  private watchWindow(nowMs: number): void {
-    const { windowWatch: watch, link, direct, options } = this;
-    if (watch === null || link === null || direct === null || this.chosenVersion !== null) return;
-    watch.tick(nowMs, direct, link.roundTripMs);
-    if (link.version < 5) {
-      // A clean session would miss the commands that come between the two connections.
-      const missesCommands = options.cleanStart && (options.subscription.length > 0 || options.transparent);
-      if (watch.suffices && !missesCommands) this.chosenVersion = 5;
-    } else if (watch.isTooSmall) {
-      const isFree = options.protoVer === null && options.preset === 'none' && options.timestamps !== true;
-      if (isFree && !direct.needsFive) this.chosenVersion = 4;
-      else if (this.warnedOfWindow) return;
-      this.warnedOfWindow = true;
-      const fields = {
-        receive_maximum: watch.receiveMaximum,
-        proto_ver: this.chosenVersion ?? 5,
-        queued: direct.length,
-      };
-      this.parts.log('warn', 'MQB-WINDOW', { ...this.labels, ...fields });
-    }
-    if (this.chosenVersion !== null) this.renewMs = nowMs;
+    this.line.renew();
   }
 
   // ---- what others see of its state
@@ -673,7 +524,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     parts.turn.enter();
     notifyLocally(parts.broker, options, clientId, up);
     const { username, cleanStart, keepaliveMs } = options;
-    const { version } = connection ?? this.reconnector.form;
+    const { version } = connection ?? this.line.form;
     const keepAlive = Math.ceil(keepaliveMs / 1000);
     const client = { clientId, username, remote: connection?.name ?? '', version, cleanStart, keepAlive };
     // A random client id would leave a retained message behind at every start.

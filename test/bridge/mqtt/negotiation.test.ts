@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { expect, onTestFinished, test } from 'vitest';
 import { connectPacket, NEVER_EXPIRES } from '../../../src/bridge/mqtt/line/connect.ts';
-import { connectForms, Negotiation } from '../../../src/bridge/mqtt/line/negotiation.ts';
+import { connectForms, firstOpening, formOf, step } from '../../../src/bridge/mqtt/line/opening.ts';
 import type { MqttBridgeOptions } from '../../../src/bridge/mqtt/options.ts';
 import { mappedFilter, mapTopic } from '../../../src/bridge/mqtt/topic.ts';
 import { mqttBridgeOptions } from '../../../src/gateway/options.ts';
@@ -51,11 +51,16 @@ test.each([
 test('whenever an outage of closed connections ends, a remote of MQTT 5 is used with MQTT 5', () => {
   fc.assert(
     fc.property(fc.array(fc.nat(60), { minLength: 1, maxLength: 6 }), (outages) => {
-      const negotiation = new Negotiation(mqttOptions({ protoVer: null }));
+      const options = mqttOptions({ protoVer: null });
+      let state = firstOpening(options, true);
       for (const attempts of outages) {
-        for (let n = 0; n < attempts; n++) negotiation.failed({ kind: 'closed', reasonCode: 0 });
-        let { version } = negotiation.form;
-        while (!negotiation.opened()) version = negotiation.form.version;
+        for (let n = 0; n < attempts; n++)
+          state = step(state, options.server, { kind: 'failed', end: { kind: 'closed', reasonCode: 0 } });
+        let version = 0;
+        do {
+          version = formOf(state, options.server).version;
+          state = step(state, options.server, { kind: 'accepted', present: false, isOurs: true });
+        } while (state.terms === null);
         expect(version).toBe(5);
       }
     }),

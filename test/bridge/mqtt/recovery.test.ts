@@ -388,7 +388,7 @@ describe('a message on which the remote closes the connection', () => {
     const { b, texts } = uplink({}, { publish: ({ retain }) => (retain ? 'close' : 0) });
     b.publish('up/a', 'bad', 1, true);
     await b.run(120_000, 250);
-    while (b.bridge.link === null) await b.run(250);
+    while (b.bridge.line.link === null) await b.run(250);
     b.publish('up/a', 'live', 0);
     await b.run(70_000, 250);
     expect([texts(), (await b.deadLetters()).length]).toEqual([['live'], 1]);

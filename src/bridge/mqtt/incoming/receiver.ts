@@ -306,7 +306,7 @@ export class RemoteReceiver {
   private get full(): boolean {
     const most = this.options.maxRecvQueueLen;
     // A 5.0 remote stops at the Receive Maximum by itself; its messages may be waiting for its own acknowledgements.
-    const limit = this.overdrawn ? PACKET_IDS + 1 : this.connection.version === 5 ? most + 1 : most;
+    const limit = this.overdrawn ? PACKET_IDS + 1 : this.connection.terms.carriesProperties ? most + 1 : most;
     return (most > 0 && this.pending.length + this.postponed.length >= limit) || this.postponedBytes >= POSTPONED_BYTES;
   }
 

@@ -8,18 +8,18 @@ import type { LocalClient } from '../../../broker/broker.ts';
 import { FETCHED_TIME, UNKNOWN_TIME } from '../../../mqtt/arrival-time.ts';
 import { Hold, type Publication } from '../../../mqtt/message.ts';
 import { type Deferred, failureLabel, type PublishOutcome } from '../../../mqtt/outcome.ts';
-import type { Qos, SubscriptionRequest, Version } from '../../../mqtt/packet.ts';
+import type { Qos, SubscriptionRequest } from '../../../mqtt/packet.ts';
 import { UNSUBSCRIBE } from '../../../mqtt/packet-type.ts';
 import { SUCCESS, TOPIC_NAME_INVALID } from '../../../mqtt/reason.ts';
 import { isShared, matches, parseShare } from '../../../mqtt/topic.ts';
 import { BRIDGE_METRICS, DROPS, type DropReason, RuleCounters } from '../../counters.ts';
 import { Traced } from '../../trace.ts';
 import type { SideChannel } from '../line/channel.ts';
-import type { ConnectForm } from '../line/connect.ts';
 import { subscribePacket } from '../line/connect.ts';
 import type { RemoteMessage } from '../line/connection.ts';
 import { outcomeText, type RequestOutcome, type Requests } from '../line/requests.ts';
 import type { RemoteSession, Takers } from '../line/session.ts';
+import { NO_TERMS, type Terms } from '../line/terms.ts';
 import { Echoes } from '../loops/echoes.ts';
 import type { BridgeTrail } from '../loops/trail.ts';
 import type { MqttBridgeOptions, MqttParts, MqttSubscription } from '../options.ts';
@@ -73,8 +73,8 @@ export class Subscriptions implements LocalSide, ReturnPath {
   private readonly traced = new Traced();
   private readonly echoes: Echoes;
   private readonly fetches: RunningFetches;
-  /** That of the latest connection. */
-  private version: Version;
+  /** Those of the latest connection. */
+  private terms = NO_TERMS;
   /** The remote topics that have come with RETAIN, if the remote may clear it on their updates. */
   private readonly retainedTopics = new Map<string, true>();
   /**
@@ -108,7 +108,6 @@ export class Subscriptions implements LocalSide, ReturnPath {
     this.forwards = forwards;
     this.echoes = new Echoes(requests, () => parts.clock.mono(), trail.id);
     this.fetches = new RunningFetches(parts.clock);
-    this.version = options.protoVer ?? 5;
     this.labels = { bridge: options.name, type: 'mqtt' };
     this.source = `mqtt:${options.name}`;
     this.unmatched = parts.metrics.cell(BRIDGE_METRICS.unmatched, this.labels);
@@ -118,7 +117,7 @@ export class Subscriptions implements LocalSide, ReturnPath {
   /** One Subscription Identifier for all rules cannot tell them apart either. */
   get firstMatch(): boolean {
     const { firstMatch, subProperties } = this.options;
-    return firstMatch === true || (this.version === 5 && subProperties.identifier !== null);
+    return firstMatch === true || (this.terms.carriesProperties && subProperties.identifier !== null);
   }
 
   start(client: LocalClient): void {
@@ -146,16 +145,14 @@ export class Subscriptions implements LocalSide, ReturnPath {
     this.echoes.review(options);
   }
 
-  /**
-   * Called on connect.
-   * @param resumed the remote still has the earlier subscriptions
-   */
-  attach(form: ConnectForm, url: string, resumed: boolean): void {
+  /** Called on connect. */
+  attach(terms: Terms, url: string): void {
+    const { isResumed: resumed } = terms;
     // Subscriptions of another version lack the options of this one.
-    if (form.version !== this.version) this.subscribed = false;
-    this.version = form.version;
+    if (terms.carriesProperties !== this.terms.carriesProperties) this.subscribed = false;
+    this.terms = terms;
     this.fetches.attach(resumed ? this.session.filters : null);
-    this.echoes.attach(this.options, form, url, resumed);
+    this.echoes.attach(this.options, terms, url);
     this.subscribeAll(resumed && this.subscribed && this.ungranted.size === 0);
     this.echoes.review(this.options);
     // Filters that a rule already covers are skipped.
@@ -163,7 +160,7 @@ export class Subscriptions implements LocalSide, ReturnPath {
     this.removed = new Set([...this.session.filters].filter((topicFilter) => !ruled(topicFilter)));
     const ruleFilters = (): [string, Qos][] => this.options.subscription.map((rule) => [rule.remoteTopic, rule.qos]);
     this.transparent?.attach({
-      alignWith: this.version === 5 ? ruleFilters : undefined,
+      alignWith: this.terms.carriesProperties ? ruleFilters : undefined,
       subscribe: (topicFilter: string, qos: Qos, retainHandling: 0 | 1) => {
         if (ruled(topicFilter)) return;
         const request = { topicFilter, qos, noLocal: true, retainAsPublished: true, retainHandling };
@@ -346,7 +343,7 @@ export class Subscriptions implements LocalSide, ReturnPath {
    */
   private retains({ topic, retain }: Publication, asPublished: boolean): boolean {
     const { retainedTopics } = this;
-    if (this.version === 5 && asPublished) return retain;
+    if (this.terms.retainFlag === 'exact' && asPublished) return retain;
     if (!retain) return retainedTopics.size > 0 && retainedTopics.has(topic);
     remember(retainedTopics, topic, true, MAX_RETAINED_TOPICS);
     return true;
@@ -376,8 +373,9 @@ export class Subscriptions implements LocalSide, ReturnPath {
     const { bytes, start, end } = this.traced;
     const properties = forResponder(this.traced.properties, this.forwards);
     const marked =
-      options.loopGuard && this.version === 5 ? this.trail.marked(properties, from.topic, topic) : properties;
-    const key = from.retain && this.version === 5 && asked.retainAsPublished ? `${from.topic}\0${topic}` : null;
+      options.loopGuard && this.terms.carriesProperties ? this.trail.marked(properties, from.topic, topic) : properties;
+    const key =
+      from.retain && this.terms.retainFlag === 'exact' && asked.retainAsPublished ? `${from.topic}\0${topic}` : null;
     const isUpdate = key !== null && (asked.retainHandling === 2 || this.fetchedTopics.has(key));
     // Otherwise RETAIN may mark a value that the remote has had for an unknown time.
     const isOld = from.retain && !isUpdate;
@@ -438,8 +436,8 @@ export class Subscriptions implements LocalSide, ReturnPath {
         if (!this.session.filters.has(topicFilter)) this.copies.forget(topicFilter);
         this.session.subscribing(topicFilter);
         this.fetchedTopics.clear();
-        this.fetches.subscribing(topicFilter, this.version < 5 ? 0 : request.retainHandling);
-        if (request.retainHandling !== 2 || this.version < 5) this.parts.fetching?.(this.source);
+        this.fetches.subscribing(topicFilter, !this.terms.carriesProperties ? 0 : request.retainHandling);
+        if (request.retainHandling !== 2 || !this.terms.carriesProperties) this.parts.fetching?.(this.source);
         const lowered = { ...request, qos: Math.min(request.qos, this.options.maxQos) as Qos };
         const told = connection.identifiersAvailable ? identifier : 0;
         connection.send(subscribePacket(this.options, connection.version, packetId, lowered, told));

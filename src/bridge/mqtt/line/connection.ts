@@ -57,6 +57,7 @@ import { connackText, maxIncomingBytes, refusesVersion } from './connect.ts';
 import { KeepAlive, slowLineMs, type TimeoutScale } from './keep-alive.ts';
 import { OpenPings } from './pings.ts';
 import type { SizeSuspicion } from './size-suspicion.ts';
+import { NO_TERMS } from './terms.ts';
 
 /** Packet ids 1 to 65,000 belong to queued messages; those above to requests.ts, except NOTICE_PACKET_ID. */
 export const PUBLISH_IDS = 65_000;
@@ -146,6 +147,8 @@ export class RemoteConnection {
   readonly version: Version;
   readonly bridgeBit: boolean;
   readonly name: string;
+  /** Set once the bridge uses the connection. */
+  terms = NO_TERMS;
   /** The limits of the remote and of the options; known after CONNACK. */
   receiveMaximum: number | null = null;
   maximumPacketSize = Number.POSITIVE_INFINITY;

@@ -33,7 +33,7 @@ import type { MqttBridgeOptions } from '../options.ts';
 import { connectPacket, NEVER_EXPIRES, refusesVersion, remoteTarget, unansweredText } from './connect.ts';
 import { PUBLISH_IDS } from './connection.ts';
 import { certificateDoubt } from './lockout.ts';
-import { connectForms, mayBeVersion } from './negotiation.ts';
+import { connectForms, mayBeVersion } from './opening.ts';
 import { credentialsOf, dialectOf } from './presets.ts';
 
 /** Bytes read before giving up: subscribing may trigger retained messages. */

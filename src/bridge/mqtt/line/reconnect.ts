@@ -1,4 +1,4 @@
-// The retry policy for connections: which server to dial, when, and with which form of CONNECT.
+// The retry policy for connections: which server to dial, and when.
 // Source: docs/concepts/mqtt-bridges.md.
 //
 // After an outage the delay grows to backoff_max. A server that locks the bridge out (lockout.ts) has a longer delay of
@@ -13,10 +13,8 @@ import { maskUrl } from '../../../base/net/url.ts';
 import type { Connection, DialTarget } from '../../../transport/transport.ts';
 import type { BridgeState, EndpointStatus } from '../../bridge.ts';
 import type { MqttBridgeOptions, MqttParts } from '../options.ts';
-import { type ConnectForm, remoteTarget } from './connect.ts';
-import type { ConnectionEnd } from './connection.ts';
+import { remoteTarget } from './connect.ts';
 import { certificateDoubt } from './lockout.ts';
-import { Negotiation } from './negotiation.ts';
 
 /** A connection that ends sooner than this does not reset the backoff. */
 const STABLE_MS = 10_000;
@@ -34,7 +32,6 @@ export interface DialEvents {
 
 interface RemoteServer {
   readonly url: string;
-  readonly negotiation: Negotiation;
   readonly lockouts: Backoff;
   /** Monotonic time before which it is not dialled. */
   lockedUntilMs: number;
@@ -67,7 +64,6 @@ export class Reconnector {
     const urls = [options.server, ...options.hybridServers];
     this.servers = urls.map((url) => ({
       url,
-      negotiation: new Negotiation(options),
       lockouts: new Backoff({ ...LOCKOUT, random: parts.random }),
       lockedUntilMs: 0,
       doubtedSinceMs: null,
@@ -79,11 +75,6 @@ export class Reconnector {
   /** The current server; may hold a secret. */
   get url(): string {
     return this.servers[this.index].url;
-  }
-
-  /** That of the current attempt. */
-  get form(): ConnectForm {
-    return this.servers[this.index].negotiation.form;
   }
 
   dial(): void {
@@ -137,20 +128,12 @@ export class Reconnector {
     if (certain || nowMs - server.doubtedSinceMs >= DOUBT_MS) server.lockedUntilMs = nowMs + server.lockouts.next();
   }
 
-  /** Returns false if the connection was only a trial (negotiation.ts). The next attempt is then scheduled. */
-  opened(): boolean {
+  /** The current server has accepted the bridge. */
+  opened(): void {
     const server = this.servers[this.index];
     server.lockouts.reset();
     server.doubtedSinceMs = null;
-    const stays = server.negotiation.opened();
-    if (stays) this.openedMs = this.parts.clock.mono();
-    else this.redial();
-    return stays;
-  }
-
-  /** As in Negotiation. */
-  leaveFive(): void {
-    this.servers[this.index].negotiation.leaveFive();
+    this.openedMs = this.parts.clock.mono();
   }
 
   /** The bridge has ended a sound connection, and needs another to the same server. */
@@ -162,16 +145,16 @@ export class Reconnector {
 
   /**
    * Schedules the next attempt and returns its delay in ms.
-   * @param end how the last one ended; null = it was not dialled
    * @param mended the cause is gone, so there is no reason to wait
+   * @param stepsDown the next attempt has a plainer form, and goes to the same server
+   * @param isPrompt that attempt need not wait
    */
-  again(end: Pick<ConnectionEnd, 'kind' | 'reasonCode'> | null, mended = false): number {
+  again(mended: boolean, stepsDown = false, isPrompt = false): number {
     const { openedMs } = this;
     this.openedMs = null;
-    const stepsDown = openedMs === null && end !== null && this.servers[this.index].negotiation.failed(end);
     const livedMs = openedMs === null ? 0 : this.parts.clock.mono() - openedMs;
     const stable = mended || livedMs >= Math.max(STABLE_MS, this.options.backoffMaxMs);
-    if (stable || (stepsDown && end?.kind === 'version')) this.backoff.reset();
+    if (stable || isPrompt) this.backoff.reset();
     // A server that accepts and soon disconnects is treated like one that does not answer.
     if (stable) this.index = 0;
     else if (!stepsDown) this.index = (this.index + 1) % this.servers.length;

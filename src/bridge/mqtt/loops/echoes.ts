@@ -3,9 +3,9 @@
 import type { Publication } from '../../../mqtt/message.ts';
 import { levels, parseShare } from '../../../mqtt/topic.ts';
 import { intersect } from '../../../mqtt/topic-sets.ts';
-import type { ConnectForm } from '../line/connect.ts';
 import type { RemoteMessage } from '../line/connection.ts';
 import type { Requests } from '../line/requests.ts';
+import type { Terms } from '../line/terms.ts';
 import type { MqttBridgeOptions, MqttForward } from '../options.ts';
 import { mappedFilter } from '../topic.ts';
 import { EchoTest } from './echo-test.ts';
@@ -29,11 +29,12 @@ export class Echoes {
     this.mark = mark;
   }
 
-  attach(options: MqttBridgeOptions, { version, bridgeBit }: ConnectForm, url: string, resumed: boolean): void {
-    this.isUnasked = version < 5 && options.noLocalV4 && !bridgeBit;
-    this.test = bridgeBit ? (this.tests.get(url) ?? new EchoTest(options, this.requests, this.mono, this.mark)) : null;
+  attach(options: MqttBridgeOptions, { echoes, isResumed }: Terms, url: string): void {
+    const isTested = echoes === 'unknown';
+    this.isUnasked = echoes === 'expected';
+    this.test = isTested ? (this.tests.get(url) ?? new EchoTest(options, this.requests, this.mono, this.mark)) : null;
     if (this.test !== null) this.tests.set(url, this.test);
-    this.filter.opened(resumed, this.mono());
+    this.filter.opened(isResumed, this.mono());
   }
 
   /** Call while connected, with each new set of rules. */

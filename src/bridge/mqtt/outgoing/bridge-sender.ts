@@ -127,11 +127,8 @@ export abstract class BridgeSender implements DispatchTarget {
     this.dispatcher.retryNow(true);
   }
 
-  /**
-   * @param resumed the remote still has the session, so messages are resent with their packet ids [MQTT-4.4.0-1]
-   * @param discards as for SendWindow.open()
-   */
-  abstract attach(connection: RemoteConnection, resumed: boolean, discards: boolean): void;
+  /** If the session is resumed, messages are resent with their packet ids [MQTT-4.4.0-1]. */
+  abstract attach(connection: RemoteConnection): void;
 
   /**
    * Called when an open connection has ended. Returns whether a message has failed with it.

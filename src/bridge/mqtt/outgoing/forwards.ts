@@ -88,10 +88,12 @@ export interface ForwardsHost {
   /** null unless it has `batch`. */
   readonly losses: UnreportedLosses | null;
   readonly subscriptions: ReturnPath;
-  /** null while there is no open connection. */
-  readonly link: LineUse | null;
-  /** The bridge is between two connections of different versions, which is no outage. */
-  readonly isSwitching: boolean;
+  readonly line: {
+    /** null while there is no open connection. */
+    readonly link: LineUse | null;
+    /** The bridge is between two connections of different versions, which is no outage. */
+    readonly isSwitching: boolean;
+  };
 }
 
 /** How one rule turns a local message into a remote one. */
@@ -310,7 +312,8 @@ export class Forwards implements GuardUser, ReturnPath {
       this.drop(rule, unwanted, topic, origin);
       return;
     }
-    const { link, direct } = host;
+    const { direct } = host;
+    const { link } = host.line;
     const mayShed = qos === 0 && !conflate && link !== null && direct !== null;
     if (mayShed) this.overload.update(link);
     if (conflate || (mayShed && this.overload.sheds(direct.backedUp))) {
@@ -332,7 +335,7 @@ export class Forwards implements GuardUser, ReturnPath {
   }
 
   private toBacklog(rule: ForwardRule, message: Message, qos: Qos): boolean {
-    const shedding = this.overload.shedding(this.host.link?.unsentBytes ?? 0, this.options.maxByteRate);
+    const shedding = this.overload.shedding(this.host.line.link?.unsentBytes ?? 0, this.options.maxByteRate);
     const envelope = this.envelopeOf(rule, qos, message);
     const { mapper, options } = rule;
     if (options.conflate !== true) return this.queue.appendToBacklog(message, envelope, false, shedding);
@@ -365,13 +368,13 @@ export class Forwards implements GuardUser, ReturnPath {
   /** Whether a message is dropped because the remote is unreachable. */
   private away(qos: Qos): boolean {
     const { queueOffline, retryQos0 } = this.options;
-    const { link, isSwitching } = this.host;
+    const { link, isSwitching } = this.host.line;
     return link === null && !isSwitching && (queueOffline === false || (qos === 0 && !retryQos0));
   }
 
   /** Why a message is not worth queueing, or null. */
   private unwanted(rule: ForwardRule, publication: Publication, qos: Qos): DropReason | null {
-    const { link } = this.host;
+    const { link } = this.host.line;
     if (this.away(qos)) return 'away';
     const { mapper, options } = rule;
     // If it is sent at once, its payload need not be parsed twice.

@@ -176,14 +176,15 @@ export class RemoteSender extends BridgeSender {
 
   // ---- the connection
 
-  attach(connection: RemoteConnection, resumed: boolean, discards: boolean): void {
+  attach(connection: RemoteConnection): void {
+    const { isResumed: resumed, reportsRefusals, mayDiscard } = connection.terms;
     this.connection = connection;
     this.held = false;
     this.queue.online = true;
     this.limitLine();
     this.staleIds.attach(resumed);
-    this.expectsQos2 = connection.version === 5 || discards;
-    this.window.open(connection.receiveMaximum, connection.roundTripMs, discards);
+    this.expectsQos2 = reportsRefusals || mayDiscard;
+    this.window.open(connection.receiveMaximum, connection.roundTripMs, mayDiscard);
     if (!resumed) {
       // The remote has lost its session, so these messages start again, and the store must know that too. If it still
       // said "received" after a crash, we would send only PUBREL for a message that the remote does not have.
@@ -839,7 +840,7 @@ function reorders({ forwards }: MqttBridgeOptions): boolean {
  * [MQTT-4.4.0-1]. Before 5.0 it is allowed, but some brokers close the connection if it happens at QoS 2.
  */
 function mayResend(connection: RemoteConnection, { state, unreleased }: Exchange): boolean {
-  return connection.version < 5 && state === 'sent' && !unreleased;
+  return !connection.terms.reportsRefusals && state === 'sent' && !unreleased;
 }
 
 function quoted(topic: string): string {

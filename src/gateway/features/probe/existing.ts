@@ -4,7 +4,7 @@
 import { statSync } from 'node:fs';
 import type { BridgeStatus, MqttBridgeOptions } from '../../../bridge/bridge.ts';
 import { connectPacket, remoteTarget } from '../../../bridge/mqtt/line/connect.ts';
-import { connectForms } from '../../../bridge/mqtt/line/negotiation.ts';
+import { connectForms } from '../../../bridge/mqtt/line/opening.ts';
 
 export interface ExistingUplink {
   readonly options: MqttBridgeOptions;
