@@ -1,11 +1,11 @@
 // Which messages with RETAIN a bridge takes for the answer to its subscription.
 import { expect, it } from 'vitest';
-import { RunningFetches } from '../../src/bridge/mqtt/incoming/fetches.ts';
+import { RemoteValues } from '../../src/bridge/mqtt/incoming/values.ts';
 import { FakeClock } from '../harness/clock.ts';
 
 it('awaits one value of each topic, for a minute, and only of the filters that fetch', () => {
   const clock = new FakeClock();
-  const fetches = new RunningFetches(clock);
+  const fetches = new RemoteValues(clock);
   fetches.attach(null);
   for (const filter of ['a/#', '$share/g/b/#']) fetches.subscribing(filter, 0);
   fetches.serve('a/#', 'a/1', 'x');
@@ -18,7 +18,7 @@ it('awaits one value of each topic, for a minute, and only of the filters that f
 });
 
 it('takes what waited in a kept session for live, also on a filter that is not subscribed again', () => {
-  const fetches = new RunningFetches(new FakeClock());
+  const fetches = new RemoteValues(new FakeClock());
   const awaited = (): string[] => ['a', 'b'].filter((topic) => fetches.isAwaited(topic, topic, topic));
   fetches.attach(['a', 'b']);
   fetches.subscribing('a', 0);

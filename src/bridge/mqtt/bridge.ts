@@ -33,7 +33,6 @@ import {
 import { BRIDGE_METRICS } from '../counters.ts';
 import { BatchSender } from './batches/batch-sender.ts';
 import { UnreportedLosses } from './batches/losses.ts';
-import { KeptValues } from './incoming/kept-values.ts';
 import { RemoteReceiver } from './incoming/receiver.ts';
 import { Subscriptions } from './incoming/subscriptions.ts';
 import { SideChannel } from './line/channel.ts';
@@ -380,7 +379,7 @@ export class MqttBridge implements BridgeInstance, LineUser, ForwardsHost {
     const { isResumed: resumed, keepsSession } = connection.terms;
     this.receiver = new RemoteReceiver(connection, options, parts, this.session, this.subscriptions);
     this.receiver.deaf = this.deaf;
-    if (resumed && options.impliedSession) this.receiver.keptValues = new KeptValues(connection, options);
+    this.subscriptions.values.opened(connection, options);
     this.connects.value++;
     this.connectedAt = parts.clock.now();
     this.absence?.cancel();

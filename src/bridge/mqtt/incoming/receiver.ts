@@ -27,7 +27,7 @@ import type { Flaw, RemoteConnection } from '../line/connection.ts';
 import { dialectOf } from '../line/presets.ts';
 import type { RemoteSession, Takers } from '../line/session.ts';
 import type { MqttBridgeOptions } from '../options.ts';
-import type { KeptValues } from './kept-values.ts';
+import type { RemoteValues } from './values.ts';
 
 /** A pause without progress for this long may be a deadlock. */
 const STALL_MS = 1000;
@@ -49,8 +49,7 @@ export interface LocalSide {
   receive(publication: Publication, identifiers: readonly number[] | null, takers: Takers | null): number | Deferred;
   /** The hold on the acknowledgement of the message just received. */
   readonly hold: Hold | null;
-  /** Whether a message on this remote topic counts as retained even without the flag. */
-  isRetained(topic: string): boolean;
+  readonly values: Pick<RemoteValues, 'judge'>;
   /** Counts a message that is given up without being published. */
   skip(topic: string, reason: DropReason, bytes: number): void;
 }
@@ -73,8 +72,6 @@ interface Postponed {
 export class RemoteReceiver {
   /** Ignore further messages; unacknowledged, they stay at the remote. */
   deaf = false;
-  /** Set if the connection resumes an implied session. */
-  keptValues: KeptValues | null = null;
   private readonly connection: RemoteConnection;
   private readonly options: MqttBridgeOptions;
   private readonly parts: { readonly clock: Clock; readonly turn: Turn };
@@ -182,10 +179,9 @@ export class RemoteReceiver {
   }
 
   private isNews(publication: Publication): boolean {
-    const { keptValues, inbound } = this;
-    if (keptValues === null) return true;
-    const { topic, retain, payloadStart, payloadEnd } = publication;
-    const verdict = keptValues.judge(publication, retain || inbound.isRetained(topic));
+    const { inbound } = this;
+    const { topic, payloadStart, payloadEnd } = publication;
+    const verdict = inbound.values.judge(publication);
     if (verdict === 'outdated') inbound.skip(topic, 'conflated', payloadEnd - payloadStart);
     return verdict === 'new';
   }

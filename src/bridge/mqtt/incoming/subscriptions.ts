@@ -1,7 +1,6 @@
 // Remote to local: subscribes at the remote broker by the `subscription` rules and publishes its messages locally.
 // Publishes as a local client, so permissions and limits apply. Source: docs/concepts/mqtt-bridges.md.
 
-import { remember } from '../../../base/collections/bounded.ts';
 import type { Log } from '../../../base/log/log.ts';
 import type { Cell, Metrics } from '../../../base/metrics.ts';
 import type { LocalClient } from '../../../broker/broker.ts';
@@ -26,11 +25,9 @@ import type { MqttBridgeOptions, MqttParts, MqttSubscription } from '../options.
 import { forResponder, type ReturnPath } from '../responses.ts';
 import { mappedFilter, TopicMapper } from '../topic.ts';
 import { CopyFilter, identifierOf } from './copies.ts';
-import { RunningFetches } from './fetches.ts';
 import type { LocalSide } from './receiver.ts';
 import { Transparent } from './transparent.ts';
-
-const MAX_RETAINED_TOPICS = 100_000;
+import { RemoteValues } from './values.ts';
 
 type RetainOptions = Pick<MqttSubscription, 'retainAsPublished' | 'retainHandling'> & { remoteTopic?: string };
 const MIRRORED: RetainOptions = { retainAsPublished: true, retainHandling: 0 };
@@ -57,6 +54,7 @@ class SubscriptionRule {
 export class Subscriptions implements LocalSide, ReturnPath {
   rules: readonly SubscriptionRule[] = [];
   readonly unmatched: Cell;
+  readonly values: RemoteValues;
   hold: Hold | null = null;
   channel: SideChannel | null = null;
   private options: MqttBridgeOptions;
@@ -72,16 +70,8 @@ export class Subscriptions implements LocalSide, ReturnPath {
   private readonly copies = new CopyFilter();
   private readonly traced = new Traced();
   private readonly echoes: Echoes;
-  private readonly fetches: RunningFetches;
   /** Those of the latest connection. */
   private terms = NO_TERMS;
-  /** The remote topics that have come with RETAIN, if the remote may clear it on their updates. */
-  private readonly retainedTopics = new Map<string, true>();
-  /**
-   * With Retain As Published, a new message has RETAIN too. A subscription fetches one value a topic, so only the
-   * first since the latest SUBSCRIBE can be old. These are the remote and local topics that have had their first.
-   */
-  private readonly fetchedTopics = new Map<string, true>();
   private client: LocalClient | null = null;
   /** The latest request for each filter that the remote has not granted yet. */
   private readonly ungranted = new Map<string, SubscriptionRequest>();
@@ -107,7 +97,7 @@ export class Subscriptions implements LocalSide, ReturnPath {
     this.session = session;
     this.forwards = forwards;
     this.echoes = new Echoes(requests, () => parts.clock.mono(), trail.id);
-    this.fetches = new RunningFetches(parts.clock);
+    this.values = new RemoteValues(parts.clock);
     this.labels = { bridge: options.name, type: 'mqtt' };
     this.source = `mqtt:${options.name}`;
     this.unmatched = parts.metrics.cell(BRIDGE_METRICS.unmatched, this.labels);
@@ -151,7 +141,7 @@ export class Subscriptions implements LocalSide, ReturnPath {
     // Subscriptions of another version lack the options of this one.
     if (terms.carriesProperties !== this.terms.carriesProperties) this.subscribed = false;
     this.terms = terms;
-    this.fetches.attach(resumed ? this.session.filters : null);
+    this.values.attach(resumed ? this.session.filters : null);
     this.echoes.attach(this.options, terms, url);
     this.subscribeAll(resumed && this.subscribed && this.ungranted.size === 0);
     this.echoes.review(this.options);
@@ -185,7 +175,7 @@ export class Subscriptions implements LocalSide, ReturnPath {
 
   tick(nowMs: number): void {
     this.echoes.tick(nowMs);
-    this.fetches.tick();
+    this.values.tick();
   }
 
   // ---- messages
@@ -251,10 +241,6 @@ export class Subscriptions implements LocalSide, ReturnPath {
     this.parts.metrics.drops.report('unmatched', topic, this.source, '');
     this.warn('warn', 'MQB-UNMATCHED', { ...this.labels, topic });
     return SUCCESS;
-  }
-
-  isRetained(topic: string): boolean {
-    return this.retainedTopics.has(topic);
   }
 
   skip(topic: string, reason: DropReason, bytes: number): void {
@@ -342,10 +328,9 @@ export class Subscriptions implements LocalSide, ReturnPath {
    * NanoMQ and aedes accept it, and clear the flag all the same.
    */
   private retains({ topic, retain }: Publication, asPublished: boolean): boolean {
-    const { retainedTopics } = this;
     if (this.terms.retainFlag === 'exact' && asPublished) return retain;
-    if (!retain) return retainedTopics.size > 0 && retainedTopics.has(topic);
-    remember(retainedTopics, topic, true, MAX_RETAINED_TOPICS);
+    if (!retain) return this.values.hasValue(topic);
+    this.values.noteValue(topic);
     return true;
   }
 
@@ -374,18 +359,17 @@ export class Subscriptions implements LocalSide, ReturnPath {
     const properties = forResponder(this.traced.properties, this.forwards);
     const marked =
       options.loopGuard && this.terms.carriesProperties ? this.trail.marked(properties, from.topic, topic) : properties;
-    const key =
-      from.retain && this.terms.retainFlag === 'exact' && asked.retainAsPublished ? `${from.topic}\0${topic}` : null;
-    const isUpdate = key !== null && (asked.retainHandling === 2 || this.fetchedTopics.has(key));
+    const isExact = from.retain && this.terms.retainFlag === 'exact' && asked.retainAsPublished;
+    const isUpdate = isExact && (asked.retainHandling === 2 || this.values.hasHadFirst(from.topic, topic));
     // Otherwise RETAIN may mark a value that the remote has had for an unknown time.
     const isOld = from.retain && !isUpdate;
     const filter = asked.remoteTopic ?? null;
-    const isFetched = isOld && this.fetches.isAwaited(filter, from.topic, topic);
+    const isFetched = isOld && this.values.isAwaited(filter, from.topic, topic);
     const arrived = isFetched ? FETCHED_TIME : isOld ? UNKNOWN_TIME : null;
     const outcome = client.publish(topic, bytes, start, end, qos, retain, marked, delayMs, false, arrived);
     if (outcome.kind !== 'accepted') return outcome;
-    if (isFetched) this.fetches.serve(filter, from.topic, topic);
-    if (key !== null && !isUpdate) remember(this.fetchedTopics, key, true, MAX_RETAINED_TOPICS);
+    if (isFetched) this.values.serve(filter, from.topic, topic);
+    if (isExact && !isUpdate) this.values.noteFirst(from.topic, topic);
     this.also(outcome.hold);
     return outcome;
   }
@@ -435,8 +419,7 @@ export class Subscriptions implements LocalSide, ReturnPath {
       send: (connection, packetId) => {
         if (!this.session.filters.has(topicFilter)) this.copies.forget(topicFilter);
         this.session.subscribing(topicFilter);
-        this.fetchedTopics.clear();
-        this.fetches.subscribing(topicFilter, !this.terms.carriesProperties ? 0 : request.retainHandling);
+        this.values.subscribing(topicFilter, !this.terms.carriesProperties ? 0 : request.retainHandling);
         if (request.retainHandling !== 2 || !this.terms.carriesProperties) this.parts.fetching?.(this.source);
         const lowered = { ...request, qos: Math.min(request.qos, this.options.maxQos) as Qos };
         const told = connection.identifiersAvailable ? identifier : 0;
@@ -449,10 +432,8 @@ export class Subscriptions implements LocalSide, ReturnPath {
 
   private answered(request: SubscriptionRequest, outcome: RequestOutcome): void {
     const { topicFilter } = request;
-    // Messages that waited in the session may have come since the SUBSCRIBE.
-    this.fetchedTopics.clear();
     const refused = typeof outcome === 'number' && outcome < 0x80 ? null : outcomeText(outcome);
-    this.fetches.answered(topicFilter, refused === null);
+    this.values.answered(topicFilter, refused === null);
     for (const rule of this.rules) if (rule.options.remoteTopic === topicFilter) rule.refused = refused;
     if (refused !== null)
       this.parts.log('warn', 'MQB-REFUSED', { ...this.labels, topic: topicFilter, reason: refused });
@@ -462,7 +443,7 @@ export class Subscriptions implements LocalSide, ReturnPath {
   private unsubscribe(topicFilter: string): void {
     this.ungranted.delete(topicFilter);
     this.removed.add(topicFilter);
-    this.fetches.unsubscribing(topicFilter);
+    this.values.unsubscribing(topicFilter);
     if (this.transparent !== null) this.forgetMirrored(topicFilter);
     this.requests.submit({
       what: `the end of the subscription to ${JSON.stringify(topicFilter)}`,
