@@ -143,6 +143,7 @@ size-dispatch := --scripts 1000
 size-fuzz := --scale 0.25
 size-model := --scripts 300
 size-releases := --draws 100 --jobs 6
+size-remotes := --stories 100
 size-results := --rounds 2
 size-simulate := --runs 200
 size-standby := --rounds 20

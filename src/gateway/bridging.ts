@@ -54,7 +54,8 @@ export class BridgesPart implements Part {
 
   faults(): Degradation[] {
     return (this.supervisor?.list() ?? []).flatMap(({ type, name, enabled, state, lastError }) => {
-      if (!enabled || isSoundState(state)) return [];
+      // A connected MQTT bridge has an error while the remote's window makes its queue grow.
+      if (!enabled || (isSoundState(state) && (type !== 'mqtt' || lastError === null))) return [];
       return [{ part: bridgePath(type, name).join('.'), problem: lastError ?? state }];
     });
   }

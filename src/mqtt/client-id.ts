@@ -14,5 +14,7 @@ export const TABLE_SESSION = '\u0002table:';
 export const UNSENT_TABLE = 'unsent:';
 /** Those of them with the windows of a rule, whose name follows. */
 export const WINDOW_TABLE = `${UNSENT_TABLE}windows:`;
+/** Prefix for the tables in which MQTT bridges note that their remotes hold no packet id. A backup forgets them too. */
+export const KNOWN_IDS_TABLE = 'known-ids:';
 /** Prefix for the keys of stored queues that belong to no session (queued.ts). */
 export const NAMED_QUEUE = '\u0003';

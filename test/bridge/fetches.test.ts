@@ -1,28 +1,46 @@
 // Which messages with RETAIN a bridge takes for the answer to its subscription.
 import { expect, it } from 'vitest';
 import { RemoteValues } from '../../src/bridge/mqtt/incoming/values.ts';
+import type { RemoteConnection } from '../../src/bridge/mqtt/line/connection.ts';
+import { NO_TERMS } from '../../src/bridge/mqtt/line/terms.ts';
+import { Publication } from '../../src/mqtt/message.ts';
 import { FakeClock } from '../harness/clock.ts';
+import { mqttOptions } from '../harness/mqtt-remote.ts';
+import { CLIENT } from '../harness/stub-broker.ts';
+
+function attached(clock: FakeClock, kept: string[] | null) {
+  const values = new RemoteValues(clock);
+  const link = { terms: { ...NO_TERMS, isResumed: kept !== null }, roundTripMs: 0 } as RemoteConnection;
+  values.attach(link, kept ?? [], mqttOptions());
+  const on = (topic: string) => Object.assign(new Publication(CLIENT), { topic });
+  const by = (filter: string | null) =>
+    ({ filter, localTopic: 'x', retainFlag: 'exact', fetchesNothing: false }) as const;
+  const isAwaited = (filter: string | null, topic: string) => values.kindOf(on(topic), by(filter), null) === 'fetched';
+  return {
+    values,
+    isAwaited,
+    serve: (filter: string, topic: string) => values.taken(on(topic), by(filter), 'fetched'),
+  };
+}
 
 it('awaits one value of each topic, for a minute, and only of the filters that fetch', () => {
   const clock = new FakeClock();
-  const fetches = new RemoteValues(clock);
-  fetches.attach(null);
-  for (const filter of ['a/#', '$share/g/b/#']) fetches.subscribing(filter, 0);
-  fetches.serve('a/#', 'a/1', 'x');
-  fetches.subscribing('c/#', 0);
-  const awaited = (): string[] => ['a/1', 'a/2', 'b/1', 'd'].filter((topic) => fetches.isAwaited(null, topic, 'x'));
-  expect([awaited(), fetches.isAwaited('$share/g/b/#', 'b/1', 'x')]).toEqual([['a/2'], false]);
+  const { values, isAwaited, serve } = attached(clock, null);
+  for (const filter of ['a/#', '$share/g/b/#']) values.subscribing(filter, 0, 'connect');
+  serve('a/#', 'a/1');
+  values.subscribing('c/#', 0, 'connect');
+  const awaited = (): string[] => ['a/1', 'a/2', 'b/1', 'd'].filter((topic) => isAwaited(null, topic));
+  expect([awaited(), isAwaited('$share/g/b/#', 'b/1')]).toEqual([['a/2'], false]);
   clock.advance(61_000);
-  fetches.tick();
+  values.tick(clock.mono());
   expect(awaited()).toEqual([]);
 });
 
 it('takes what waited in a kept session for live, also on a filter that is not subscribed again', () => {
-  const fetches = new RemoteValues(new FakeClock());
-  const awaited = (): string[] => ['a', 'b'].filter((topic) => fetches.isAwaited(topic, topic, topic));
-  fetches.attach(['a', 'b']);
-  fetches.subscribing('a', 0);
+  const { values, isAwaited } = attached(new FakeClock(), ['a', 'b']);
+  const awaited = (): string[] => ['a', 'b'].filter((topic) => isAwaited(topic, topic));
+  values.subscribing('a', 0, 'connect');
   expect(awaited()).toEqual([]);
-  fetches.answered('a', true);
+  values.answered('a', true);
   expect(awaited()).toEqual(['a']);
 });

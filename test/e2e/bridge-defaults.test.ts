@@ -7,7 +7,17 @@ import { tempFolder } from '../harness/folders.ts';
 import { testGateway } from '../harness/gateway.ts';
 import { gatewayProgram, KillGateway, type Program } from '../harness/kill-gateway.ts';
 import { Mosquitto, programPath } from '../harness/mosquitto.ts';
-import { hasNats, hasRabbitmq, type RemoteBroker, startNats, startRabbitmq } from '../harness/remote-brokers.ts';
+import {
+  hasActivemq,
+  hasNanomq,
+  hasNats,
+  hasRabbitmq,
+  type RemoteBroker,
+  startActivemq,
+  startNanomq,
+  startNats,
+  startRabbitmq,
+} from '../harness/remote-brokers.ts';
 import {
   bridgeConf,
   clientAt,
@@ -21,8 +31,10 @@ import {
 } from '../harness/uplinks.ts';
 import { checkOut, hasCommit } from '../upgrade/checkout.ts';
 
-/** The last release whose bridges spoke 3.1.1 by default. */
-const RELEASE = '08758f1a';
+/**
+ * With the keys for a kept session: the last release whose bridges spoke 3.1.1 by default, and the first that did not.
+ */
+const RELEASES = { '08758f1a': 'clean_start = false', ade1d079: '' };
 const TEN = Array.from({ length: 10 }, (_, i) => String(i));
 const hasMosquitto = programPath('mosquitto') !== null;
 
@@ -52,6 +64,11 @@ const PEERS: readonly Peer[] = [
   },
   { name: 'nats', installed: hasNats(), version: 4, hasQos2: false, start: startNats },
   { name: 'rabbitmq', installed: hasRabbitmq(), version: 4, hasQos2: false, start: startRabbitmq },
+  // `make peers` installs neither of these, so they take part only where they are found.
+  ...[
+    { name: 'activemq', installed: hasActivemq(), version: 4, hasQos2: false, start: startActivemq } as const,
+    { name: 'nanomq', installed: hasNanomq(), version: 5, hasQos2: false, start: startNanomq } as const,
+  ].filter(({ installed }) => installed),
 ];
 
 function payloads({ messages }: TestClient): string[] {
@@ -73,8 +90,10 @@ async function deviceAt(port: number): Promise<TestClient> {
   return device;
 }
 
-let released: Promise<Program> | undefined;
-afterAll(async () => (await released)?.remove());
+const released: Record<string, Promise<Program>> = {};
+afterAll(async () => {
+  for (const program of Object.values(released)) (await program).remove();
+});
 
 for (const { name, installed, version, hasQos2, start } of PEERS) {
   describe.skipIf(!installed)(installed ? name : `${name} (skipped: not installed)`, () => {
@@ -104,7 +123,7 @@ for (const { name, installed, version, hasQos2, start } of PEERS) {
     );
 
     test.each(['', 'proto_ver = 4'])(
-      'with %j, a later subscriber gets the new setpoint, and none once it is cleared',
+      'with %j, a later subscriber gets the new setpoint, no command, and none once it is cleared',
       async (key) => {
         const topic = `setpoint/${key.length}`;
         const far = await clientAt(remote.port);
@@ -115,8 +134,16 @@ for (const { name, installed, version, hasQos2, start } of PEERS) {
         await expect.poll(() => retainedAt(edge.port, topic)).toEqual([`${topic} 1`]);
         await far.publish(topic, '2', true);
         await expect.poll(() => retainedAt(edge.port, topic)).toEqual([`${topic} 2`]);
+        const near = await clientAt(edge.port);
+        await near.subscribe(topic);
+        await far.publish(topic, 'reboot');
+        await expect.poll(() => payloads(near)).toEqual(['2', 'reboot']);
+        expect(await retainedAt(edge.port, topic)).toEqual([`${topic} 2`]);
+        await far.publish(topic, '3', true);
+        await expect.poll(() => retainedAt(edge.port, topic)).toEqual([`${topic} 3`]);
         await far.publish(topic, '', true);
         await expect.poll(() => retainedAt(edge.port, topic)).toEqual([]);
+        expect(payloads(near)).toEqual(['2', 'reboot', '3', '']);
       },
     );
 
@@ -136,31 +163,32 @@ for (const { name, installed, version, hasQos2, start } of PEERS) {
       await expect.poll(() => payloads(near)).toEqual(TEN);
     });
 
-    test.skipIf(!hasCommit(RELEASE))(
-      `an upgrade in mid-outage loses neither readings nor commands (commit ${RELEASE})`,
-      async () => {
-        const line = await UplinkLine.to(remote.port);
-        const rules = `forwards = [${UP}], subscription = [{ remote_topic = "upgrade/#", qos = 1 }]`;
-        const store = `persistence.path = "${tempFolder()}/t.db"`;
-        const conf = bridgeConf(line.port, `clientid = upgrade, clean_start = false, ${rules}`, store);
-        const old = await run(await (released ??= checkOut(RELEASE)), conf);
-        await untilSubscribed(old.port, remote.port);
-        const [far, before] = [await clientAt(remote.port), await deviceAt(old.port)];
-        await far.subscribe('up/reading');
-        await before.subscribe('upgrade/#');
-        line.down = true;
-        for (const text of TEN) await before.publish('up/reading', text);
-        await before.end();
-        await old.stop();
-        for (const text of TEN) await far.publish('upgrade/a', text);
-        line.down = false;
-        line.hold(true);
-        const edge = await gatewayOf(conf);
-        const after = await deviceAt(edge.port);
-        line.hold(false);
-        await expect.poll(() => [payloads(far), payloads(after)]).toEqual([TEN, TEN]);
-      },
-    );
+    for (const [commit, keys] of Object.entries(RELEASES))
+      test.skipIf(!hasCommit(commit))(
+        `an upgrade in mid-outage loses neither readings nor commands (commit ${commit})`,
+        async () => {
+          const line = await UplinkLine.to(remote.port);
+          const rules = `forwards = [${UP}], subscription = [{ remote_topic = "upgrade/#", qos = 1 }]`;
+          const store = `persistence.path = "${tempFolder()}/t.db"`;
+          const conf = bridgeConf(line.port, `clientid = up-${commit}, ${keys}\n${rules}`, store);
+          const old = await run(await (released[commit] ??= checkOut(commit)), conf);
+          await untilSubscribed(old.port, remote.port);
+          const [far, before] = [await clientAt(remote.port), await deviceAt(old.port)];
+          await far.subscribe('up/reading');
+          await before.subscribe('upgrade/#');
+          line.down = true;
+          for (const text of TEN) await before.publish('up/reading', text);
+          await before.end();
+          await old.stop();
+          for (const text of TEN) await far.publish('upgrade/a', text);
+          line.down = false;
+          line.hold(true);
+          const edge = await gatewayOf(conf);
+          const after = await deviceAt(edge.port);
+          line.hold(false);
+          await expect.poll(() => [payloads(far), payloads(after)]).toEqual([TEN, TEN]);
+        },
+      );
 
     if (!hasQos2) return;
     test('after the restore of an older backup, the ids of a dead box cost no reading and no command', async () => {

@@ -1,5 +1,5 @@
-// A real RabbitMQ and a real nats-server with MQTT on a free loopback port, as remotes for bridges. Everything they
-// write is in a temporary folder. Tests that need them are skipped if they are not installed.
+// A real RabbitMQ, nats-server, ActiveMQ or NanoMQ with MQTT on a free loopback port, as remotes for bridges.
+// Everything they write is in a temporary folder. Tests that need them are skipped if they are not installed.
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, rmSync, writeFileSync } from 'node:fs';
@@ -10,8 +10,15 @@ import { freePort } from './port.ts';
 
 /** Debian's command in /usr/sbin is a wrapper that switches to the service's user and folders. */
 const RABBITMQ = '/usr/lib/rabbitmq/bin/rabbitmq-server';
+const ACTIVEMQ = '/usr/share/activemq/lib';
+/** Debian's ActiveMQ needs these for MQTT. They are in the package libmqtt-client-java and its dependencies. */
+const MQTT_JARS = ['mqtt-client', 'hawtdispatch', 'hawtdispatch-transport'].map(
+  (name) => `/usr/share/java/${name}.jar`,
+);
 
 export const hasRabbitmq = (): boolean => existsSync(RABBITMQ);
+export const hasActivemq = (): boolean => existsSync(ACTIVEMQ) && existsSync(MQTT_JARS[0]);
+export const hasNanomq = (): boolean => programPath('nanomq') !== null;
 export const hasNats = (): boolean => programPath('nats-server') !== null;
 
 export interface RemoteBroker {
@@ -66,6 +73,35 @@ export async function startNats(): Promise<RemoteBroker> {
   const conf = `server_name: test\nlisten: "127.0.0.1:-1"\njetstream { store_dir: "store" }\nmqtt { listen: "127.0.0.1:${port}" }\n`;
   writeFileSync(join(servers.folder, 'nats.conf'), conf);
   await servers.run(programPath('nats-server') ?? 'nats-server', ['-c', 'nats.conf'], /Server is ready/);
+  return { port, stop: () => servers.stop() };
+}
+
+export async function startActivemq(): Promise<RemoteBroker> {
+  const servers = new Servers();
+  const port = await freePort();
+  const broker = `broker:(mqtt://127.0.0.1:${port})?useJmx=false&persistent=false`;
+  writeFileSync(join(servers.folder, 'log4j.properties'), LOG4J);
+  const classes = ['.', `${ACTIVEMQ}/*`, `${ACTIVEMQ}/optional/*`, ...MQTT_JARS].join(':');
+  const command = ['org.apache.activemq.console.command.ShellCommand', 'start', broker];
+  await servers.run('java', ['-XX:TieredStopAtLevel=1', '-cp', classes, ...command], /Connector mqtt.* started/);
+  return { port, stop: () => servers.stop() };
+}
+
+const LOG4J = `log4j.rootLogger=INFO, out
+log4j.appender.out=org.apache.log4j.ConsoleAppender
+log4j.appender.out.layout=org.apache.log4j.SimpleLayout
+`;
+
+export async function startNanomq(): Promise<RemoteBroker> {
+  const servers = new Servers();
+  const port = await freePort();
+  const conf = `listeners.tcp { bind = "127.0.0.1:${port}" }\nmqtt { retry_interval = 1s }\nlog { to = [console], level = warn }\n`;
+  writeFileSync(join(servers.folder, 'nanomq.conf'), conf);
+  await servers.run(
+    'stdbuf',
+    ['-oL', programPath('nanomq') ?? 'nanomq', 'start', '--conf', 'nanomq.conf'],
+    /started successfully/,
+  );
   return { port, stop: () => servers.stop() };
 }
 

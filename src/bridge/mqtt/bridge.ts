@@ -36,7 +36,7 @@ import { UnreportedLosses } from './batches/losses.ts';
 import { RemoteReceiver } from './incoming/receiver.ts';
 import { Subscriptions } from './incoming/subscriptions.ts';
 import { SideChannel } from './line/channel.ts';
-import { sameConnection } from './line/connect.ts';
+import { sameConnection, usesFive } from './line/connect.ts';
 import {
   type ConnectionEnd,
   type Flaw,
@@ -45,14 +45,17 @@ import {
   UNRELATED_ENDS,
 } from './line/connection.ts';
 import { BridgeLine, GOODBYE_MS, type LineUser } from './line/line.ts';
+import { RemoteNotes } from './line/notes.ts';
 import { notifyLocally, remoteNotification } from './line/notifications.ts';
 import { dialectOf } from './line/presets.ts';
 import { outcomeText, Requests } from './line/requests.ts';
 import type { RemoteSession } from './line/session.ts';
+import { MarkTest } from './loops/mark-test.ts';
 import { BridgeTrail } from './loops/trail.ts';
 import type { MqttForward, MqttParts, MqttSubscription } from './options.ts';
 import type { BridgeSender, SenderEvents } from './outgoing/bridge-sender.ts';
 import { Forwards, type ForwardsHost } from './outgoing/forwards.ts';
+import { MessageNeeds } from './outgoing/needs.ts';
 import { OrphanedIds } from './outgoing/orphans.ts';
 import { RetainedOrder } from './outgoing/retained-order.ts';
 import { RemoteSender } from './outgoing/sender.ts';
@@ -103,6 +106,8 @@ export class MqttBridge implements BridgeInstance, LineUser, ForwardsHost {
   readonly losses: UnreportedLosses | null = null;
   readonly subscriptions: Subscriptions;
   readonly line: BridgeLine;
+  readonly marks: MarkTest;
+  private readonly needs: MessageNeeds;
   private state: BridgeState = 'starting';
   private lastError: string | null = null;
   /** Why a connected bridge makes no progress; null = it does. */
@@ -143,7 +148,11 @@ export class MqttBridge implements BridgeInstance, LineUser, ForwardsHost {
     // 3.1 allows at most 23 characters.
     this.clientId = options.clientId || `tidegate-${randomBytes(4).toString('hex')}`;
     this.connects = metrics.cell(BRIDGE_METRICS.connects, labels);
-    this.line = new BridgeLine(this, parts, session);
+    const { tables, times } = parts.broker;
+    const notes = new RemoteNotes(tables, 'remote', queue.name);
+    this.line = new BridgeLine(this, parts, session, notes);
+    this.marks = new MarkTest(notes, clock, () => this.line.fellBack({ loop_guard: false }));
+    this.needs = new MessageNeeds(new RemoteNotes(tables, 'denied', queue.name), clock);
     const warn = limitLog(log, () => clock.mono(), WARN_EVERY_MS);
     const trail = new BridgeTrail();
     this.requests = new Requests(options.ackTimeoutMs, () => clock.mono(), dialectOf(options).subscribeIntervalMs);
@@ -161,11 +170,10 @@ export class MqttBridge implements BridgeInstance, LineUser, ForwardsHost {
       deferred: (topic, reason) => warn('warn', 'MQB-DEFERRED', { ...labels, topic, reason }),
     };
     const { batch, timestamps } = options;
-    const { tables, times } = parts.broker;
     this.retained = new RetainedOrder(queue, tables);
     this.orphans = new OrphanedIds(tables, queue.name);
     const mostQueueingMs = options.channel ? CHANNEL_QUEUEING_MS : null;
-    session.staleIds ??= new StaleIds(PUBLISH_IDS);
+    session.staleIds ??= new StaleIds(PUBLISH_IDS, new RemoteNotes(tables, 'ids', queue.name), parts.random());
     const sending = {
       queue,
       clock,
@@ -174,6 +182,8 @@ export class MqttBridge implements BridgeInstance, LineUser, ForwardsHost {
       retained: this.retained,
       orphans: this.orphans,
       staleIds: session.staleIds,
+      needs: this.needs,
+      marks: this.marks,
       events,
       mostQueueingMs,
     };
@@ -200,6 +210,10 @@ export class MqttBridge implements BridgeInstance, LineUser, ForwardsHost {
 
   private get link(): RemoteConnection | null {
     return this.line.link;
+  }
+
+  get isResending(): boolean {
+    return this.queue.resending;
   }
 
   // ---- the instance
@@ -260,11 +274,11 @@ export class MqttBridge implements BridgeInstance, LineUser, ForwardsHost {
   async stop(deadlineMs: number, replaced: boolean): Promise<void> {
     if (this.stopped) return;
     this.stopped = true;
-    this.line.stop();
     this.stopInput();
     this.forwards.stopWithholding();
     this.queue.releasePublishers();
     await this.drained(deadlineMs, replaced);
+    this.line.stop();
     const left = replaced ? 0 : this.sender.length;
     this.hangUp(left === 0 && this.isSessionIdle);
     this.sender.close();
@@ -288,7 +302,7 @@ export class MqttBridge implements BridgeInstance, LineUser, ForwardsHost {
       name: options.name,
       enabled: options.enable,
       state: trouble !== null ? 'error' : state === 'connected' && denied !== null ? 'denied' : state,
-      lastError: trouble ?? this.lastError ?? denied,
+      lastError: trouble ?? this.lastError ?? denied ?? line.problem,
       options,
       clientId: this.clientId,
       endpoints: line.endpoints(state, this.lastError),
@@ -328,11 +342,13 @@ export class MqttBridge implements BridgeInstance, LineUser, ForwardsHost {
     const endMs = parts.clock.mono() + Math.max(0, deadlineMs - GOODBYE_MS);
     if (replaced) sender.stopSending();
     else this.link?.liftSendLimit();
-    while (this.link !== null && parts.clock.mono() < endMs) {
+    // What is left may be waiting for the next connection, which has MQTT 5.
+    while ((this.link !== null || (this.line.isSwitching && !replaced)) && parts.clock.mono() < endMs) {
+      const { link } = this;
       const left = replaced || (this.blockage !== null && this.queue.durable) ? sender.inflight : sender.length;
-      const isSent = left + this.link.unsentBytes + (this.receiver?.unanswered ?? 0) === 0;
+      const isSent = left + (link?.unsentBytes ?? 0) + (this.receiver?.unanswered ?? 0) === 0;
       // An answer to a closed socket resets the connection, and the remote then loses what it has not read.
-      if (isSent && (replaced || !this.link.awaitsMarker || this.link.fence())) return;
+      if (isSent && (replaced || link === null || !link.awaitsMarker || link.fence())) return;
       if (!replaced) sender.hurry(endMs - parts.clock.mono());
       this.writable();
       await sleep(parts.clock, DRAIN_MS);
@@ -369,6 +385,10 @@ export class MqttBridge implements BridgeInstance, LineUser, ForwardsHost {
 
   unconnected(state: 'retrying' | 'error', reason: string, wasDialled: boolean): void {
     if (wasDialled) this.subscriptions.detach(false);
+    if (this.line.isSwitching) {
+      this.line.again(false);
+      return;
+    }
     // A hub that comes back has forgotten what it refused (admission/resumption.ts), so no probe may come first.
     if (this.direct === null) this.sender.dispatcher.retryNow(false);
     this.failed(state, reason, false);
@@ -376,10 +396,9 @@ export class MqttBridge implements BridgeInstance, LineUser, ForwardsHost {
 
   connected(connection: RemoteConnection): void {
     const { options, parts, requests } = this;
-    const { isResumed: resumed, keepsSession } = connection.terms;
+    const { isResumed: resumed, keepsSession, isContinued, carriesProperties } = connection.terms;
     this.receiver = new RemoteReceiver(connection, options, parts, this.session, this.subscriptions);
     this.receiver.deaf = this.deaf;
-    this.subscriptions.values.opened(connection, options);
     this.connects.value++;
     this.connectedAt = parts.clock.now();
     this.absence?.cancel();
@@ -392,11 +411,14 @@ export class MqttBridge implements BridgeInstance, LineUser, ForwardsHost {
     this.subscriptions.channel?.subscribe();
     // First, or a subscription could fetch the retained 0 of the will.
     this.notifyRemote();
-    this.subscriptions.attach(connection.terms, this.line.url);
+    this.subscriptions.attach(connection, this.line.url);
     requests.flush();
+    const isMarked = options.loopGuard && carriesProperties && this.direct !== null;
+    this.marks.attach(isMarked ? maskUrl(this.line.url) : null);
     this.sender.attach(connection);
     this.announce(true, connection);
-    if (this.client !== null) this.forwards.takeRetained(this.client, !resumed && keepsSession);
+    if (!isContinued) this.forwards.values.restart(!resumed && keepsSession);
+    if (this.client !== null) this.forwards.sendValues(this.client);
   }
 
   message(publication: Publication, flaw: Flaw | null): void {
@@ -421,15 +443,18 @@ export class MqttBridge implements BridgeInstance, LineUser, ForwardsHost {
   }
 
   tick(nowMs: number): boolean {
-    const { sender, queue } = this;
+    const { sender, queue, subscriptions } = this;
     this.receiver?.tick(nowMs, queue.blocking || queue.diskFails);
     if (this.link !== null) this.forwards.overload.update(this.link);
-    this.subscriptions.tick(nowMs);
+    subscriptions.tick(nowMs);
     this.requests.tick(nowMs);
     this.requests.flush();
     this.watchProgress(sender.tick(nowMs) ?? this.blockage);
-    if (this.direct !== null) this.line.watchWindow(nowMs, this.direct);
-    if (nowMs >= this.line.renewMs && this.link !== null && !this.stopped) this.renew(nowMs);
+    if (this.link !== null && this.client !== null && !this.stopped) this.forwards.sendValues(this.client);
+    const needsFive = this.needs.areRecent || subscriptions.receivesProperties || usesFive(this.options);
+    this.line.review(nowMs, this.direct, { needsFive, missesCommands: this.stopped || subscriptions.missesCommands });
+    if (nowMs >= this.line.renewMs && this.link !== null && (!this.stopped || this.link.terms.drain !== null))
+      this.renew(nowMs);
     return sender.inflight > 0 || this.requests.singly;
   }
 

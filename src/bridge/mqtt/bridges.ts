@@ -5,6 +5,7 @@ import type { QueueSet } from '../../queue/queue.ts';
 import type { RestoredSession } from '../../store/store.ts';
 import type { BridgeInstance, MqttBridgeOptions } from '../bridge.ts';
 import type { MqttWorkers } from '../nng/link.ts';
+import { forgetNotes } from './line/notes.ts';
 import { RemoteSession } from './line/session.ts';
 import type { MqttParts } from './options.ts';
 
@@ -39,7 +40,10 @@ export class MqttBridges implements MqttWorkers {
       // A bridge that is missing from the file may come back for its queue.
       if (names.includes(name.slice(PREFIX.length)) || queues.find(name) !== null)
         this.sessions.set(name, new RemoteSession(key, journal, restored));
-      else journal.sessionDelete(key);
+      else {
+        journal.sessionDelete(key);
+        forgetNotes(options.broker.tables, name);
+      }
     }
   }
 
@@ -63,6 +67,7 @@ export class MqttBridges implements MqttWorkers {
       return;
     }
     queues.remove(name);
+    forgetNotes(this.options.broker.tables, name);
     this.sessions.get(name)?.forget();
     this.sessions.delete(name);
   }

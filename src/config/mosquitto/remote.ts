@@ -16,8 +16,6 @@ import { placeTopics, speaksFive, startsClean } from './topics.ts';
 /** mosquitto exempts its own bridges from the ACL file. */
 const NEEDS_RIGHTS =
   'incoming messages need rights: add "user mqtt_bridge" and "topic write #" to the acl_file, and their $ topics';
-const RETAINS_UPDATES =
-  'a message on a topic that came retained replaces that value, also without RETAIN; proto_ver = 5 avoids that';
 
 export function placeBridges(draft: ConversionDraft, root: BlockNode, hostname: string, report: Report): void {
   for (const bridge of draft.bridges) {
@@ -40,7 +38,6 @@ export function placeBridges(draft: ConversionDraft, root: BlockNode, hostname: 
       tell(global.when('retain_available', false), report, `the state of ${bridge.name} below $SYS is still retained`);
     if (!block.fields.has('subscription')) continue;
     if (auth?.kind === 'block' && auth.fields.has('acl_file')) report.change(bridge.at, 'connection', NEEDS_RIGHTS);
-    if (!speaksFive(bridge.settings)) report.change(bridge.at, 'connection', RETAINS_UPDATES);
     const instead = `of ${bridge.name}; mosquitto reconnects the bridge`;
     tell(global.when('retain_available', false), report, `RETAIN is cleared in incoming messages ${instead}`);
     tell(global.line('max_packet_size'), report, `drops larger incoming messages ${instead}`);

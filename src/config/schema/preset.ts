@@ -124,11 +124,13 @@ const WITHOUT_SYS = ['aws-iot', 'azure-event-grid'];
 
 /**
  * Commands must outlast an outage. The rules still fetch the retained values at each connect, as in a clean session,
- * because a session does not hold those that were published at QoS 0.
+ * because a session does not hold those that were published at QoS 0. With several servers, each would keep the
+ * commands that the bridge gets from another meanwhile.
  */
 function withKeptSession(node: BlockNode): BlockNode {
   const written = node.fields.get('clean_start')?.value;
   if (textOf(node, 'clientid') === '' || (written !== undefined && !isNull(written)) || competes(node)) return node;
+  if (TRUE.has(textOf(node, 'hybrid_bridging')) && itemsOf(node, 'hybrid_servers').length > 0) return node;
   const fields = new Map(node.fields);
   fields.delete('clean_start');
   return withRuleDefaults(withDefaults({ ...node, fields }, { clean_start: 'false' }), 'subscription', {
@@ -137,10 +139,16 @@ function withKeptSession(node: BlockNode): BlockNode {
 }
 
 /** Whether a rule competes with other clients. An absent session would keep its share of their messages. */
-function competes({ fields }: BlockNode): boolean {
-  const rules = fields.get('subscription')?.value;
-  const items = rules === undefined ? [] : rules.kind === 'list' ? rules.items : [rules];
-  return items.some((rule) => rule.kind === 'block' && isCompeting(textOf(rule, 'remote_topic')));
+function competes(node: BlockNode): boolean {
+  return itemsOf(node, 'subscription').some(
+    (rule) => rule.kind === 'block' && isCompeting(textOf(rule, 'remote_topic')),
+  );
+}
+
+/** A single item may be written without brackets. */
+function itemsOf({ fields }: BlockNode, name: string): readonly Node[] {
+  const value = fields.get(name)?.value;
+  return value === undefined || isNull(value) ? [] : value.kind === 'list' ? value.items : [value];
 }
 
 function remoteFilled(node: BlockNode, name: string): BlockNode {

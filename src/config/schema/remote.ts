@@ -204,7 +204,7 @@ const BRIDGE = block(
     }),
     clean_start: flag({
       default: true,
-      text: 'Start a clean session at the remote broker. With a clientid, the default is false.',
+      text: 'Start a clean session at the remote broker. With a clientid and one server, the default is false.',
       when: KEEPS_SESSION,
     }),
     transparent: flag({

@@ -2,18 +2,19 @@
 // go on after a backup: they release those ids and use them again. A restored gateway that still knew them would take
 // new messages for repeats, and acknowledge and discard them [MQTT-4.3.3-10].
 // It also forgets what rules had yet to send. The original has probably sent that, and half a window would overwrite
-// the whole one.
+// the whole one. And it forgets that a bridge has never sent QoS 2.
 //
 // The store itself must keep its ids, even if it crashes during a backup. So it only gets a row in `clock` that says
 // ORIGINAL, and that text becomes COPY in the bytes that the backup sends.
-import { TABLE_SESSION, UNSENT_TABLE } from '../../mqtt/client-id.ts';
+import { KNOWN_IDS_TABLE, TABLE_SESSION, UNSENT_TABLE } from '../../mqtt/client-id.ts';
 import type { Database } from './driver.ts';
 
 /** Of the same length, so that the page stays valid. */
 const ORIGINAL = 'the original';
 const COPY = 'a later copy';
 
-const UNSENT = `SELECT id FROM session WHERE client_id GLOB '${TABLE_SESSION}${UNSENT_TABLE}*'`;
+const IS_FORGOTTEN = [UNSENT_TABLE, KNOWN_IDS_TABLE].map((prefix) => `client_id GLOB '${TABLE_SESSION}${prefix}*'`);
+const UNSENT = `SELECT id FROM session WHERE ${IS_FORGOTTEN.join(' OR ')}`;
 
 /** Changes a piece of the file that starts at `position` into that of the copy. Pieces consist of whole pages. */
 export type CopyMarker = (piece: Uint8Array, position: number) => void;

@@ -141,8 +141,9 @@ describe('connecting', () => {
     (await b.call()).accept(null, false, 5);
     await b.state('error');
     expect(b.bridge.status().lastError).toContain('not authorised');
-    await b.clock.advanceAsync(5000);
-    await b.connected();
+    b.onCall = (call) => call.accept();
+    await b.run(5000);
+    expect(b.bridge.status().state).toBe('connected');
   });
 
   test('a remote that never answers CONNECT times out', async () => {

@@ -34,6 +34,8 @@ test.each([
   ['subscription = [{ remote_topic = "$exclusive/a" }]', true, undefined],
   ['clean_start = false, subscription = [{ remote_topic = "$share/g/a" }]', false, undefined],
   ['preset = nats', false, undefined],
+  ['hybrid_bridging = true, hybrid_servers = ["mqtt-tcp://b:1"]', true, undefined],
+  ['hybrid_servers = ["mqtt-tcp://b:1"]', false, true],
 ])('with a clientid and %s, clean start is %s', (keys, clean, implied) => {
   const [bridge] = config(`bridges.mqtt.up { server = "mqtt-tcp://a:1", clientid = a, ${keys} }`).bridges.mqtt;
   expect([bridge.cleanStart, bridge.impliedSession]).toEqual([clean, implied]);
@@ -191,16 +193,29 @@ test('a Receive Maximum that is too small makes the bridge use 3.1.1 until the t
 });
 
 test.each([
-  ['the window suffices', {}, 100, false],
-  ['proto_ver is written', { protoVer: 5 }, 400, false],
-  ['the remote has denied a message', {}, 400, true],
-] as const)('the bridge stays with MQTT 5 if %s', async (_, options, perSecond, denies) => {
+  ['the window suffices', {}, 100],
+  ['proto_ver is written', { protoVer: 5 }, 400],
+  [
+    'a rule has an option of MQTT 5',
+    { cleanStart: false, subscription: [mqttSubscription('a', '', { retainHandling: 2 })] },
+    400,
+  ],
+] as const)('the bridge stays with MQTT 5 if %s', async (_, options, perSecond) => {
   const b = bench({ ...ALL, ...options });
   const { versions } = distant(b);
-  await b.run(500);
-  if (denies) b.publish('denied', '', 1);
+  await b.run(3000);
   await stream(b, perSecond);
   expect([versions, b.lines.filter(({ id }) => id === 'MQB-WINDOW').length]).toEqual([[5], Number(perSecond > 200)]);
+});
+
+test('a clean session that has gained a subscription in a fast drain does not reconnect just to return', async () => {
+  const b = bench(ALL);
+  const { versions } = distant(b);
+  await b.run(500);
+  await stream(b, 400);
+  b.bridge.change({ ...b.bridge.options, subscription: [mqttSubscription('set')] });
+  await b.run(800_000, 250);
+  expect(versions).toEqual([5, 4]);
 });
 
 test('a remote that refuses 3.1.1 gets MQTT 5 again, and is then left alone', async () => {

@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { expect, onTestFinished, test } from 'vitest';
 import { connectPacket, NEVER_EXPIRES } from '../../../src/bridge/mqtt/line/connect.ts';
-import { connectForms, firstOpening, formOf, step } from '../../../src/bridge/mqtt/line/opening.ts';
+import { connectForms, firstOpening, step } from '../../../src/bridge/mqtt/line/opening.ts';
 import type { MqttBridgeOptions } from '../../../src/bridge/mqtt/options.ts';
 import { mappedFilter, mapTopic } from '../../../src/bridge/mqtt/topic.ts';
 import { mqttBridgeOptions } from '../../../src/gateway/options.ts';
@@ -19,6 +19,8 @@ import {
   type Received,
   type RemoteCall,
 } from '../../harness/mqtt-remote.ts';
+
+const DAY_MS = 24 * 3600_000;
 
 function bench(options: Partial<MqttBridgeOptions>): MqttBench {
   const b = new MqttBench({ protoVer: null, ...options });
@@ -52,15 +54,13 @@ test('whenever an outage of closed connections ends, a remote of MQTT 5 is used 
   fc.assert(
     fc.property(fc.array(fc.nat(60), { minLength: 1, maxLength: 6 }), (outages) => {
       const options = mqttOptions({ protoVer: null });
-      let state = firstOpening(options, true);
+      let state = firstOpening(options, null, true);
       for (const attempts of outages) {
-        for (let n = 0; n < attempts; n++)
-          state = step(state, options.server, { kind: 'failed', end: { kind: 'closed', reasonCode: 0 } });
-        let version = 0;
-        do {
-          version = formOf(state, options.server).version;
-          state = step(state, options.server, { kind: 'accepted', present: false, isOurs: true });
-        } while (state.terms === null);
+        for (let n = 0; n < attempts; n++) state = step(state, { kind: 'failed', end: 'closed', mayWait: false });
+        do state = step(state, { kind: 'accepted', present: false, isOurs: true, nowMs: 0 });
+        while (state.terms === null);
+        const { version } = state.forms[state.index];
+        state = step(state, { kind: 'lost' });
         expect(version).toBe(5);
       }
     }),
@@ -74,7 +74,7 @@ test.each([
   ['refuses in the old form', (call: RemoteCall) => call.send(Buffer.from([0x20, 2, 0, 2]))],
   ['refuses the retained will', (call: RemoteCall) => call.accept(null, false, 0x9a)],
   ['is silent', () => {}],
-])('a remote that %s on MQTT 5 gets 3.1.1, and is asked again at the next connect', async (_, refuse) => {
+])('a remote that %s on MQTT 5 gets 3.1.1, and is asked again only a day later', async (_, refuse) => {
   const b = bench({ cancelTimeoutMs: 500 });
   const calls: RemoteCall[] = [];
   let isUpgraded = false;
@@ -83,28 +83,39 @@ test.each([
     if (call.version === 5 && !isUpgraded) refuse(call);
     else call.accept();
   };
-  await b.run(4000);
+  await b.run(8000);
   expect([b.bridge.status().state, calls.at(-1)?.version, b.bridge.status().remote?.connects]).toEqual([
     'connected',
     4,
     1,
   ]);
   isUpgraded = true;
-  calls.at(-1)?.drop();
+  calls.splice(0).at(-1)?.drop();
+  await b.run(2000);
+  expect(calls.map(({ version }) => version)).toEqual([4]);
+  b.clock.setWall(b.clock.now() + DAY_MS);
   await b.run(2000);
   expect([b.bridge.status().state, calls.at(-1)?.version]).toEqual(['connected', 5]);
 });
 
-test('a wrong password is no reason to step down', async () => {
-  const b = bench({});
-  const versions = new Set<number>();
-  b.onCall = (call) => {
-    versions.add(call.version);
-    call.accept(null, false, 0x86);
-  };
-  await b.run(10_000, 200);
-  expect([...versions]).toEqual([5]);
-});
+test.each([0x86, 0x87])(
+  'a refusal with %i changes nothing for good, whenever it ends, and causes few logins',
+  async (code) => {
+    for (let refusals = 1; refusals <= 14; refusals++) {
+      const b = bench({ cleanStart: false, impliedSession: true });
+      const calls: RemoteCall[] = [];
+      b.onCall = (call) => {
+        call.pongs = true;
+        call.accept(null, false, calls.push(call) > refusals ? 0 : call.version === 5 ? code : 5);
+      };
+      await b.run(10_000, 500);
+      expect(calls.length).toBeLessThan(10);
+      while (b.bridge.status().state !== 'connected') await b.run(5000, 1000);
+      expect(calls.at(-1)?.connect).toMatchObject({ version: 5, cleanStart: false });
+      expect(b.lines.filter(({ id }) => id === 'MQB-FALLBACK')).toEqual([]);
+    }
+  },
+);
 
 test('the empty session that a trial leaves is not taken for the old one', async () => {
   const b = bench({ cleanStart: false, subscription: [mqttSubscription('set/#')] });

@@ -72,7 +72,7 @@ const numbers = (count: number): string[] => Array.from({ length: count }, (_, i
 describe('a remote that does not take the bridge bit', () => {
   test.each([
     ['answers CONNACK 1', 1, [true, false]],
-    ['closes', 'close', [true, true, false]],
+    ['closes', 'close', [true, true, false, true, true, false]],
   ] as const)('and %s is connected without it, and the log says so', async (_name, refusal, bits) => {
     const { b, calls, logged } = uplink({}, { connect: ({ connect }) => (connect.bridge ? refusal : 0) });
     await b.run(2000);
@@ -83,8 +83,6 @@ describe('a remote that does not take the bridge bit', () => {
   test('is told from one that was out of service: the bit is tried again', async () => {
     let outage = 2;
     const { b, calls } = uplink({}, { connect: () => (outage-- > 0 ? 'close' : 0) });
-    await b.run(2000);
-    calls[2].drop();
     await b.run(2000);
     expect(calls.map(({ connect }) => connect.bridge)).toEqual([true, true, false, true]);
   });

@@ -79,22 +79,6 @@ function withRepetitions(trial: Trial): void {
   }
 }
 
-/** Takes out the messages of a remote that may lack RETAIN on a topic which has come retained. */
-function withoutUpdates(trial: Trial): void {
-  // Prefixes leave the last level as it is.
-  const endOf = (topic: string): string => topic.slice(topic.lastIndexOf('/') + 1);
-  const { will } = trial.script.logins.guest;
-  const retained = new Set(will?.retain ? [endOf(will.topic)] : []);
-  const keepsFlag = !trial.file.lines.includes('try_private false');
-  const steps = trial.script.steps.filter((step) => {
-    if (step.do !== 'publish') return true;
-    const isUpdate = typeof step.by === 'number' && retained.has(endOf(step.topic));
-    if (step.retain) retained.add(endOf(step.topic));
-    return !isUpdate || (step.retain && keepsFlag);
-  });
-  trial.script = { ...trial.script, steps };
-}
-
 const REPORTED: readonly Reported[] = [
   {
     text: /(upgrade_outgoing_qos|allow_duplicate_messages): not carried over|(bridge_bind_address): applies here/,
@@ -173,7 +157,5 @@ export function allowing(file: RandomFile, script: Script, told: readonly string
       if (found !== null && line >= 0) allow(trial, line, found);
     }
   }
-  // Last, because other rows clear RETAIN.
-  if (told.some((message) => message.includes('also without RETAIN'))) withoutUpdates(trial);
   return trial;
 }

@@ -172,7 +172,7 @@ export class RemoteReceiver {
     this.resendTimer?.cancel();
     this.pending.clear();
     for (const { message, refusal } of this.postponed) {
-      if (refusal === null && (this.options.cleanStart || message.qos === 0))
+      if (refusal === null && (!this.connection.terms.keepsSession || message.qos === 0))
         this.inbound.skip(message.topic, 'store-full', message.payload.length);
     }
     this.postponed.clear();
@@ -205,7 +205,7 @@ export class RemoteReceiver {
       return null;
     }
     // A restart would forget its packet id, and the remote's repeat would be published as a new message.
-    if (qos === 2 && !this.options.cleanStart && !session.journal.writing) return DISK_FULL;
+    if (qos === 2 && this.connection.terms.keepsSession && !session.journal.writing) return DISK_FULL;
     // One journal unit, however many rules match: a message of QoS 2 is never stored without its packet id.
     if (qos === 2) session.gather(true);
     try {

@@ -4,7 +4,6 @@
 import type { Log } from '../../../base/log/log.ts';
 import type { Cell, Metrics } from '../../../base/metrics.ts';
 import type { LocalClient } from '../../../broker/broker.ts';
-import { FETCHED_TIME, UNKNOWN_TIME } from '../../../mqtt/arrival-time.ts';
 import { Hold, type Publication } from '../../../mqtt/message.ts';
 import { type Deferred, failureLabel, type PublishOutcome } from '../../../mqtt/outcome.ts';
 import type { Qos, SubscriptionRequest } from '../../../mqtt/packet.ts';
@@ -15,22 +14,30 @@ import { BRIDGE_METRICS, DROPS, type DropReason, RuleCounters } from '../../coun
 import { Traced } from '../../trace.ts';
 import type { SideChannel } from '../line/channel.ts';
 import { subscribePacket } from '../line/connect.ts';
-import type { RemoteMessage } from '../line/connection.ts';
+import type { RemoteConnection, RemoteMessage } from '../line/connection.ts';
+import { RemoteNotes } from '../line/notes.ts';
 import { outcomeText, type RequestOutcome, type Requests } from '../line/requests.ts';
 import type { RemoteSession, Takers } from '../line/session.ts';
-import { NO_TERMS, type Terms } from '../line/terms.ts';
+import { NO_TERMS } from '../line/terms.ts';
 import { Echoes } from '../loops/echoes.ts';
-import type { BridgeTrail } from '../loops/trail.ts';
+import { type BridgeTrail, hasOwnProperties } from '../loops/trail.ts';
 import type { MqttBridgeOptions, MqttParts, MqttSubscription } from '../options.ts';
 import { forResponder, type ReturnPath } from '../responses.ts';
 import { mappedFilter, TopicMapper } from '../topic.ts';
 import { CopyFilter, identifierOf } from './copies.ts';
 import type { LocalSide } from './receiver.ts';
+import { Retainer, type RetainOptions } from './retainer.ts';
 import { Transparent } from './transparent.ts';
-import { RemoteValues } from './values.ts';
+import type { FetchCause, RemoteValues } from './values.ts';
 
-type RetainOptions = Pick<MqttSubscription, 'retainAsPublished' | 'retainHandling'> & { remoteTopic?: string };
-const MIRRORED: RetainOptions = { retainAsPublished: true, retainHandling: 0 };
+const MIRRORED: RetainOptions = { retain: null, retainAsPublished: true, retainHandling: 0 };
+/** The rows that say what the bridge has received. It would lose the first in a fast drain, and miss the second. */
+const RECEIVES = { properties: 'receives properties', qos0: 'receives QoS 0' } as const;
+
+/** The other direction. */
+interface Outgoing extends ReturnPath {
+  readonly values: { owes(localTopic: string): boolean };
+}
 
 class SubscriptionRule {
   readonly options: MqttSubscription;
@@ -63,7 +70,7 @@ export class Subscriptions implements LocalSide, ReturnPath {
   private readonly requests: Requests;
   private readonly trail: BridgeTrail;
   private readonly session: RemoteSession;
-  private readonly forwards: ReturnPath;
+  private readonly forwards: Outgoing;
   private readonly labels: { readonly bridge: string; readonly type: 'mqtt' };
   private readonly source: string;
   private readonly transparent: Transparent | null;
@@ -73,6 +80,10 @@ export class Subscriptions implements LocalSide, ReturnPath {
   /** Those of the latest connection. */
   private terms = NO_TERMS;
   private client: LocalClient | null = null;
+  private readonly retainer: Retainer;
+  private readonly notes: RemoteNotes;
+  /** The wanted subscriptions and their identifiers, by filter. */
+  private readonly wanted = new Map<string, readonly [SubscriptionRequest, number]>();
   /** The latest request for each filter that the remote has not granted yet. */
   private readonly ungranted = new Map<string, SubscriptionRequest>();
   /** All rules have been sent to the session that the remote keeps. */
@@ -87,7 +98,7 @@ export class Subscriptions implements LocalSide, ReturnPath {
     requests: Requests,
     trail: BridgeTrail,
     session: RemoteSession,
-    forwards: ReturnPath,
+    forwards: Outgoing,
   ) {
     this.options = options;
     this.parts = parts;
@@ -97,9 +108,11 @@ export class Subscriptions implements LocalSide, ReturnPath {
     this.session = session;
     this.forwards = forwards;
     this.echoes = new Echoes(requests, () => parts.clock.mono(), trail.id);
-    this.values = new RemoteValues(parts.clock);
     this.labels = { bridge: options.name, type: 'mqtt' };
     this.source = `mqtt:${options.name}`;
+    this.retainer = new Retainer(parts.clock, this.source, (topic) => forwards.values.owes(topic));
+    this.values = this.retainer.values;
+    this.notes = new RemoteNotes(parts.broker.tables, 'remote', this.source);
     this.unmatched = parts.metrics.cell(BRIDGE_METRICS.unmatched, this.labels);
     this.transparent = options.transparent ? new Transparent(parts.broker, parts.clock) : null;
   }
@@ -108,6 +121,18 @@ export class Subscriptions implements LocalSide, ReturnPath {
   get firstMatch(): boolean {
     const { firstMatch, subProperties } = this.options;
     return firstMatch === true || (this.terms.carriesProperties && subProperties.identifier !== null);
+  }
+
+  get receivesProperties(): boolean {
+    return this.wanted.size > 0 && this.notes.get(RECEIVES.properties) !== undefined;
+  }
+
+  /** Whether a message could be missed between two connections, because the remote would not keep it. */
+  get missesCommands(): boolean {
+    if (this.wanted.size === 0) return false;
+    if (!this.terms.keepsSession || this.notes.get(RECEIVES.qos0) !== undefined) return true;
+    for (const [{ qos }] of this.wanted.values()) if (qos === 0) return true;
+    return false;
   }
 
   start(client: LocalClient): void {
@@ -131,19 +156,22 @@ export class Subscriptions implements LocalSide, ReturnPath {
       this.transparent?.renew(rule.remoteTopic);
     }
     if (!online) return;
-    this.subscribeAll(false);
+    this.subscribeAll(false, 'connect');
     this.echoes.review(options);
   }
 
   /** Called on connect. */
-  attach(terms: Terms, url: string): void {
-    const { isResumed: resumed } = terms;
+  attach(link: RemoteConnection, url: string): void {
+    const { terms } = link;
+    const { isResumed: resumed, isContinued } = terms;
+    const isKept = resumed && this.subscribed && this.ungranted.size === 0;
     // Subscriptions of another version lack the options of this one.
-    if (terms.carriesProperties !== this.terms.carriesProperties) this.subscribed = false;
+    const hasOptions = terms.carriesProperties === this.terms.carriesProperties;
     this.terms = terms;
-    this.values.attach(resumed ? this.session.filters : null);
+    this.values.attach(link, this.session.filters, this.options);
     this.echoes.attach(this.options, terms, url);
-    this.subscribeAll(resumed && this.subscribed && this.ungranted.size === 0);
+    let cause: FetchCause = isContinued ? 'change' : 'connect';
+    this.subscribeAll(isKept && hasOptions, cause);
     this.echoes.review(this.options);
     // Filters that a rule already covers are skipped.
     const ruled = (topicFilter: string): boolean => this.rules.some((rule) => rule.options.remoteTopic === topicFilter);
@@ -154,7 +182,7 @@ export class Subscriptions implements LocalSide, ReturnPath {
       subscribe: (topicFilter: string, qos: Qos, retainHandling: 0 | 1) => {
         if (ruled(topicFilter)) return;
         const request = { topicFilter, qos, noLocal: true, retainAsPublished: true, retainHandling };
-        this.subscribe(request, identifierOf(topicFilter));
+        this.subscribe(request, identifierOf(topicFilter), cause);
         this.requests.flush();
       },
       unsubscribe: (topicFilter: string) => {
@@ -162,6 +190,7 @@ export class Subscriptions implements LocalSide, ReturnPath {
         this.requests.flush();
       },
     });
+    cause = 'connect';
     // Last, so that a filter and its successor leave no gap.
     for (const topicFilter of this.removed) this.unsubscribe(topicFilter);
   }
@@ -171,11 +200,12 @@ export class Subscriptions implements LocalSide, ReturnPath {
     if (!wasOpen || this.options.protoVer === 3) this.subscribed = false;
     this.transparent?.detach();
     this.echoes.detach();
+    this.retainer.detach();
   }
 
   tick(nowMs: number): void {
     this.echoes.tick(nowMs);
-    this.values.tick();
+    if (this.client !== null) this.refetch(this.retainer.tick(this.client, nowMs));
   }
 
   // ---- messages
@@ -196,6 +226,9 @@ export class Subscriptions implements LocalSide, ReturnPath {
       this.count(topic, 'loop');
       return SUCCESS;
     }
+    if (hasOwnProperties(publication.properties)) this.notes.set(RECEIVES.properties, '1');
+    // A retained value would be fetched again.
+    if (publication.qos === 0 && !publication.retain) this.notes.set(RECEIVES.qos0, '1');
     const copy = identifiers?.length === 1 && this.mayHaveCopies(topic) ? this.copyOf(topic, identifiers[0]) : null;
     if (copy !== null && this.copies.absorb(publication, copy)) return SUCCESS;
     const code = this.route(publication, identifiers, takers);
@@ -234,7 +267,8 @@ export class Subscriptions implements LocalSide, ReturnPath {
     if (rule !== null) return this.accept(rule, publication);
     if (this.transparent?.wants(topic) === true) {
       this.traced.take('keep', buffer, payloadStart, payloadEnd, properties);
-      const outcome = this.publish(topic, publication, this.retains(publication, true), MIRRORED);
+      const outcome = this.publish(topic, publication, MIRRORED);
+      if (outcome === null) return SUCCESS;
       return outcome.kind === 'accepted' ? SUCCESS : outcome.kind === 'later' ? outcome : outcome.reasonCode;
     }
     this.unmatched.value++;
@@ -309,8 +343,8 @@ export class Subscriptions implements LocalSide, ReturnPath {
     const { traced } = this;
     traced.take(options.trace ?? 'keep', buffer, payloadStart, payloadEnd, properties);
     const bytes = traced.end - traced.start;
-    const retain = options.retain ?? this.retains(publication, options.retainAsPublished);
-    const outcome = this.publish(topic, publication, retain, options);
+    const outcome = this.publish(topic, publication, options);
+    if (outcome === null) return SUCCESS;
     if (outcome.kind === 'later') return outcome;
     counters.matched.value++;
     if (outcome.kind === 'rejected') {
@@ -320,18 +354,6 @@ export class Subscriptions implements LocalSide, ReturnPath {
     counters.forwarded.value++;
     counters.bytes.value += bytes;
     return SUCCESS;
-  }
-
-  /**
-   * A remote sets RETAIN on the values that it sends for a new subscription, but may clear it on their updates. These
-   * get the flag back, or later local subscribers would get the first value for ever. The bridge bit is no help here:
-   * NanoMQ and aedes accept it, and clear the flag all the same.
-   */
-  private retains({ topic, retain }: Publication, asPublished: boolean): boolean {
-    if (this.terms.retainFlag === 'exact' && asPublished) return retain;
-    if (!retain) return this.values.hasValue(topic);
-    this.values.noteValue(topic);
-    return true;
   }
 
   /** Nothing keeps these values up to date any more, and the next subscriber would get them before the remote's. */
@@ -350,28 +372,38 @@ export class Subscriptions implements LocalSide, ReturnPath {
     return reasonCode;
   }
 
-  /** Publishes the contents of `traced`. `asked`: the options of the subscription. */
-  private publish(topic: string, from: Publication, retain: boolean, asked: RetainOptions): PublishOutcome {
-    const { qos, delayMs } = from;
-    const { client, options } = this;
+  /**
+   * Publishes the contents of `traced`. Returns null if that was not needed, since subscribers have had the value.
+   * @param asked the options of the subscription
+   */
+  private publish(topic: string, from: Publication, asked: RetainOptions): PublishOutcome | null {
+    const { client, options, terms } = this;
     if (client === null) return { kind: 'later', reason: 'stopped', reasonCode: 0x80, ready: null };
-    const { bytes, start, end } = this.traced;
     const properties = forResponder(this.traced.properties, this.forwards);
     const marked =
-      options.loopGuard && this.terms.carriesProperties ? this.trail.marked(properties, from.topic, topic) : properties;
-    const isExact = from.retain && this.terms.retainFlag === 'exact' && asked.retainAsPublished;
-    const isUpdate = isExact && (asked.retainHandling === 2 || this.values.hasHadFirst(from.topic, topic));
-    // Otherwise RETAIN may mark a value that the remote has had for an unknown time.
-    const isOld = from.retain && !isUpdate;
-    const filter = asked.remoteTopic ?? null;
-    const isFetched = isOld && this.values.isAwaited(filter, from.topic, topic);
-    const arrived = isFetched ? FETCHED_TIME : isOld ? UNKNOWN_TIME : null;
-    const outcome = client.publish(topic, bytes, start, end, qos, retain, marked, delayMs, false, arrived);
-    if (outcome.kind !== 'accepted') return outcome;
-    if (isFetched) this.values.serve(filter, from.topic, topic);
-    if (isExact && !isUpdate) this.values.noteFirst(from.topic, topic);
-    this.also(outcome.hold);
+      options.loopGuard && terms.carriesProperties ? this.trail.marked(properties, from.topic, topic) : properties;
+    const outcome = this.retainer.publish(
+      client,
+      from,
+      { topic, payload: this.traced, properties: marked },
+      asked,
+      terms,
+    );
+    if (outcome?.kind === 'accepted') this.also(outcome.hold);
     return outcome;
+  }
+
+  /** Subscribes again, which changes nothing but brings the retained values [MQTT-3.8.4-3]. */
+  private refetch(subjects: readonly string[]): void {
+    if (subjects.length === 0) return;
+    const filters = [...this.wanted.keys()];
+    const filterOf = (one: string): string | undefined =>
+      this.wanted.has(one) ? one : filters.find((filter) => matches(filter, one));
+    for (const filter of new Set(subjects.map(filterOf))) {
+      const wanted = filter === undefined || this.ungranted.has(filter) ? undefined : this.wanted.get(filter);
+      if (wanted !== undefined && !isShared(wanted[0].topicFilter))
+        this.subscribe({ ...wanted[0], retainHandling: 0 }, wanted[1], 'doubt');
+    }
   }
 
   /** Several rules may have published: the acknowledgement waits for all of them. */
@@ -394,23 +426,25 @@ export class Subscriptions implements LocalSide, ReturnPath {
   }
 
   /** @param kept the remote has all subscriptions, so only those that fetch retained messages are repeated */
-  private subscribeAll(kept: boolean): void {
+  private subscribeAll(kept: boolean, cause: FetchCause): void {
     this.subscribed = true;
     const { identifier } = this.options.subProperties;
     for (const [index, { options }] of this.rules.entries()) {
       const { remoteTopic: topicFilter, qos, retainAsPublished, retainHandling } = options;
-      // A session keeps nothing at QoS 0: only the retained messages tell what has changed meanwhile.
-      if (kept && !(options.stored ?? qos === 0)) continue;
       const noLocal = options.noLocal && !isShared(topicFilter); // [MQTT-3.8.3-4]
       // Without proto_ver, the version must not decide which rules apply. So the identifier names none, the first
       // matching rule takes the message as with 3.1.1, and copies.ts takes its copies.
       const own = this.options.protoVer === null ? identifierOf(topicFilter) : index + 1;
-      this.subscribe({ topicFilter, qos, noLocal, retainAsPublished, retainHandling }, identifier ?? own);
+      const request = { topicFilter, qos, noLocal, retainAsPublished, retainHandling };
+      // A session keeps nothing at QoS 0: only the retained messages tell what has changed meanwhile.
+      if (!kept || (options.stored ?? qos === 0)) this.subscribe(request, identifier ?? own, cause);
+      else this.wanted.set(topicFilter, [request, identifier ?? own]);
     }
   }
 
-  private subscribe(request: SubscriptionRequest, identifier: number): void {
+  private subscribe(request: SubscriptionRequest, identifier: number, cause: FetchCause): void {
     const { topicFilter } = request;
+    this.wanted.set(topicFilter, [request, identifier]);
     this.removed.delete(topicFilter);
     this.ungranted.set(topicFilter, request);
     this.requests.submit({
@@ -419,8 +453,9 @@ export class Subscriptions implements LocalSide, ReturnPath {
       send: (connection, packetId) => {
         if (!this.session.filters.has(topicFilter)) this.copies.forget(topicFilter);
         this.session.subscribing(topicFilter);
-        this.values.subscribing(topicFilter, !this.terms.carriesProperties ? 0 : request.retainHandling);
-        if (request.retainHandling !== 2 || !this.terms.carriesProperties) this.parts.fetching?.(this.source);
+        const retainHandling = this.terms.carriesProperties ? request.retainHandling : 0;
+        this.values.subscribing(topicFilter, retainHandling, cause);
+        if (retainHandling !== 2 && cause === 'connect') this.parts.fetching?.(this.source);
         const lowered = { ...request, qos: Math.min(request.qos, this.options.maxQos) as Qos };
         const told = connection.identifiersAvailable ? identifier : 0;
         connection.send(subscribePacket(this.options, connection.version, packetId, lowered, told));
@@ -441,6 +476,7 @@ export class Subscriptions implements LocalSide, ReturnPath {
   }
 
   private unsubscribe(topicFilter: string): void {
+    this.wanted.delete(topicFilter);
     this.ungranted.delete(topicFilter);
     this.removed.add(topicFilter);
     this.values.unsubscribing(topicFilter);

@@ -1,5 +1,10 @@
-// The one memory of a bridge by remote topic. It tells whether a message with RETAIN is a value that a subscription has
-// fetched, a new one, or a repeat. When in doubt, a message is new. Source: MQTT 5.0 sections 3.3.1.3 and 3.8.4.
+// The one memory of a bridge by remote topic. It tells what a message with RETAIN is. When in doubt, it is new.
+// Sources: docs/concepts/mqtt-bridges.md, "Retained values"; MQTT 5.0 sections 3.3.1.3 and 3.8.4.
+//
+//   new       A live message, or one that waited in the session.
+//   old       It may be a value that the remote has had for an unknown time.
+//   fetched   The answer to a subscription, which brings one value for each topic. Subscribers get it.
+//   known     A fetched value that subscribers have had, or need not have. It only updates the retained copy.
 //
 // In an implied session, a value that changed during an outage comes in two ways: the session has kept each update, and
 // the new subscription fetches the last. To tell them apart, a ping goes ahead of the subscriptions.
@@ -8,37 +13,69 @@
 import { crc32 } from 'node:zlib';
 import type { Clock } from '../../../base/clock.ts';
 import { remember } from '../../../base/collections/bounded.ts';
-import type { Publication } from '../../../mqtt/message.ts';
+import type { Message, Publication } from '../../../mqtt/message.ts';
 import type { SubscriptionRequest } from '../../../mqtt/packet.ts';
 import { isShared, matches } from '../../../mqtt/topic.ts';
 import type { RemoteConnection } from '../line/connection.ts';
+import type { Terms } from '../line/terms.ts';
 import type { MqttBridgeOptions } from '../options.ts';
 
 /** A remote sends its retained values at once. If it had none for a topic, a later message is a new one. */
 const FETCH_MS = 60_000;
+/**
+ * Nothing marks the end of a fetch. It counts as complete once nothing has come for a round trip and SILENCE_MS, or no
+ * value for VALUES_MS: other messages may have been ahead of the values, but they may also never end.
+ */
+const SILENCE_MS = 1000;
+const VALUES_MS = 5000;
 const MAX_TOPICS = 100_000;
+const MAX_DIGESTS = 64;
+
+export type ValueKind = 'new' | 'old' | 'fetched' | 'known';
+
+/**
+ * Why the bridge subscribes. connect: it may have missed values. change: it has replaced its connection by choice.
+ * doubt: a message may have lost RETAIN. The last two are *quiet*: subscribers have missed nothing.
+ */
+export type FetchCause = 'connect' | 'change' | 'doubt';
 
 /** What the remote sends in answer to one SUBSCRIBE. */
 interface Fetch {
-  readonly endMs: number;
+  readonly cause: FetchCause;
+  readonly beganMs: number;
 }
 
-/** One connection that resumes an implied session. */
-interface Resumption {
-  readonly connection: Pick<RemoteConnection, 'confirmed'>;
-  /** Without a fetch, an equal value is a new message. */
-  readonly fetches: boolean;
+/** A message's way from the remote to one local topic. */
+export interface ValueRoute {
+  /** That of the rule which takes it; null = any. */
+  readonly filter: string | null;
+  readonly localTopic: string;
+  readonly retainFlag: Terms['retainFlag'];
+  /** The subscription has asked for no retained values. */
+  readonly fetchesNothing: boolean;
 }
 
-interface TopicMemory {
-  /** It has come with RETAIN from a remote that may strip the flag. */
-  hasValue: boolean;
+/** A message that came without RETAIN, and may have had it. */
+interface Doubt {
+  readonly localTopic: string;
+  /** What was retained here at that time. */
+  readonly held: Message | null;
+  readonly isEmpty: boolean;
+  readonly atMs: number;
+}
+
+class TopicMemory {
+  /** The session in which it has last come with RETAIN; 0 = it never has. */
+  session = 0;
   /** A fetch brings one value for each local topic, and these have had theirs. */
-  served: (readonly [Fetch, localTopic: string])[];
-  /** The resumption in which its value has come without DUP. */
-  currentIn: Resumption | null;
-  /** The digest of the last value before the answer to the ping, until the topic's next message. */
-  kept: readonly [Resumption, number] | null;
+  served: (readonly [Fetch, localTopic: string])[] = [];
+  /** Of the last value that subscribers have had, and of the doubtful messages since. */
+  digests: number[] = [];
+  doubt: Doubt | null = null;
+  /** The connection on which its value has come without DUP. */
+  currentOn = 0;
+  /** The connection on which its latest message was a value that came before the answer to the ping. */
+  keptOn = 0;
 }
 
 export class RemoteValues {
@@ -46,132 +83,202 @@ export class RemoteValues {
   private readonly topics = new Map<string, TopicMemory>();
   /** By filter. */
   private readonly running = new Map<string, Fetch>();
-  /** Stands for all that has come since the latest SUBSCRIBE or SUBACK. */
-  private latest: Fetch = { endMs: Number.POSITIVE_INFINITY };
+  /** Stands for all that has come since the latest SUBSCRIBE or SUBACK, other than one for a doubt. */
+  private latest: Fetch = { cause: 'connect', beganMs: 0 };
   /** The filters that the remote may have. */
   private known = new Set<string>();
-  /** The filters whose fetch begins with their SUBACK: until then, the messages that waited in the session come. */
-  private readonly asked = new Set<string>();
-  private isResumed = false;
-  private resumption: Resumption | null = null;
+  /**
+   * The filters that await their SUBACK; with the cause if their fetch begins only then, behind the session's messages.
+   */
+  private readonly asked = new Map<string, FetchCause | null>();
+  private link: Pick<RemoteConnection, 'terms' | 'confirmed' | 'roundTripMs'> | null = null;
+  /** Serial numbers. */
+  private connection = 0;
+  private session = 1;
+  /** Whether the connection resumes an implied session, and whether all its rules then fetch their values. */
+  private resumption: { readonly fetches: boolean } | null = null;
+  /** While a fetch is not complete: when its last value came, and when any message did. */
+  private pending: { valueMs: number; messageMs: number } | null = null;
 
   constructor(clock: Clock) {
     this.clock = clock;
   }
 
-  /** @param kept the filters of the session, or null if the remote has begun a new one */
-  attach(kept: Iterable<string> | null): void {
+  /** Whether the remote has sent all values that were asked for, and the messages that waited in its session. */
+  get isComplete(): boolean {
+    return this.link !== null && this.pending === null;
+  }
+
+  /** Call on each connect, before the bridge subscribes. @param filters those of the session, if it is resumed */
+  attach(link: RemoteConnection, filters: Iterable<string>, options: MqttBridgeOptions): void {
+    const { isResumed, isContinued } = link.terms;
+    const fetches = options.subscription.every(({ stored, retainHandling }) => stored === true && retainHandling === 0);
+    this.link = link;
+    this.connection++;
+    if (!isResumed) this.session++;
+    this.known = new Set(isResumed ? filters : []);
+    this.resumption = isResumed && options.impliedSession === true ? { fetches: fetches && !isContinued } : null;
+    if (this.resumption !== null) link.mark();
+    this.expectValues();
+  }
+
+  /** Returns the filters whose fetch for a doubt was cut short. */
+  detach(): string[] {
+    const cut = this.pending === null ? [] : [...this.running].filter(([, { cause }]) => cause === 'doubt');
+    this.link = null;
     this.running.clear();
     this.asked.clear();
-    this.known = new Set(kept);
-    this.isResumed = kept !== null;
+    return cut.map(([filter]) => filter);
   }
 
-  /** Call on each connect, before the bridge subscribes. */
-  opened(connection: RemoteConnection, { impliedSession, subscription }: MqttBridgeOptions): void {
-    const fetches = subscription.every(({ stored, retainHandling }) => stored === true && retainHandling === 0);
-    this.resumption = connection.terms.isResumed && impliedSession === true ? { connection, fetches } : null;
-    if (this.resumption !== null) connection.mark();
-  }
-
-  subscribing(topicFilter: string, retainHandling: SubscriptionRequest['retainHandling']): void {
+  subscribing(topicFilter: string, retainHandling: SubscriptionRequest['retainHandling'], cause: FetchCause): void {
     const isNew = !this.known.has(topicFilter);
-    this.latest = { ...this.latest };
+    if (cause !== 'doubt') this.latest = { ...this.latest };
     this.known.add(topicFilter);
     if (isShared(topicFilter) || retainHandling === 2 || (retainHandling === 1 && !isNew)) return;
-    if (this.isResumed) this.asked.add(topicFilter);
-    else this.begin(topicFilter);
+    const waits = cause !== 'doubt' && this.link?.terms.isResumed === true;
+    this.asked.set(topicFilter, waits ? cause : null);
+    this.expectValues();
+    if (!waits) this.running.set(topicFilter, { cause, beganMs: this.clock.mono() });
   }
 
   answered(topicFilter: string, isGranted: boolean): void {
+    const cause = this.asked.get(topicFilter);
+    this.asked.delete(topicFilter);
+    if (cause) this.running.set(topicFilter, { cause, beganMs: this.clock.mono() });
     // Messages that waited in the session may have come since the SUBSCRIBE.
-    this.latest = { ...this.latest };
-    if (this.asked.delete(topicFilter)) this.begin(topicFilter);
+    if (this.running.get(topicFilter)?.cause !== 'doubt') this.latest = { ...this.latest };
+    if (cause !== undefined) this.expectValues();
     if (!isGranted) this.running.delete(topicFilter);
   }
 
   unsubscribing(topicFilter: string): void {
     this.known.delete(topicFilter);
     this.running.delete(topicFilter);
+    this.asked.delete(topicFilter);
   }
 
-  tick(): void {
-    for (const [filter, { endMs }] of this.running) if (this.clock.mono() > endMs) this.running.delete(filter);
+  /** Returns the retained copies that the remote has cleared: an empty message came, and then no value. */
+  tick(nowMs: number): Doubt[] {
+    const { pending, link, running } = this;
+    for (const [filter, { beganMs }] of running) if (nowMs - beganMs > FETCH_MS) running.delete(filter);
+    if (pending === null) return [];
+    const waitedMs = nowMs - (link?.roundTripMs ?? 0);
+    const isSilent = waitedMs - pending.messageMs >= SILENCE_MS || waitedMs - pending.valueMs >= VALUES_MS;
+    // A remote may never answer a SUBSCRIBE.
+    if (!isSilent || (this.asked.size > 0 && waitedMs - pending.valueMs < FETCH_MS)) return [];
+    this.pending = null;
+    const cleared: Doubt[] = [];
+    for (const [topic, memory] of this.topics) {
+      const { doubt, served } = memory;
+      const answers = doubt === null ? [] : this.fetchesOf(null, topic).filter(({ beganMs }) => beganMs >= doubt.atMs);
+      if (doubt === null || answers.length === 0) continue;
+      memory.doubt = null;
+      if (doubt.isEmpty && !served.some(([fetch]) => answers.includes(fetch))) cleared.push(doubt);
+    }
+    return cleared;
   }
 
   /** Call for each message, in the order of arrival. */
   judge(publication: Publication): 'outdated' | 'repeated' | 'new' {
-    const { resumption } = this;
+    const { resumption, connection, link } = this;
     const { topic, dup, retain, payloadStart, payloadEnd } = publication;
-    if (resumption === null || !(retain || this.hasValue(topic) || this.topics.has(topic))) return 'new';
-    const memory = this.of(topic);
-    const isValue = retain || memory.hasValue;
-    if (isValue && dup && memory.currentIn === resumption) return 'outdated';
-    if (isValue && !dup) memory.currentIn = resumption;
-    const { kept } = memory;
-    memory.kept = null;
-    if (resumption.connection.confirmed > 0)
-      return retain && kept?.[0] === resumption && kept[1] === digestOf(publication) ? 'repeated' : 'new';
+    if (this.pending !== null) this.pending.messageMs = this.clock.mono();
+    if (resumption === null || link === null) return 'new';
+    const isValue = retain || (link.terms.retainFlag !== 'exact' && this.hasValue(topic));
+    const memory = isValue ? this.of(topic) : this.topics.get(topic);
+    if (memory === undefined) return 'new';
+    if (isValue && dup && memory.currentOn === connection) return 'outdated';
+    if (isValue && !dup) memory.currentOn = connection;
+    const wasKept = memory.keptOn === connection;
     // An empty message removes the value, so nothing will be fetched.
-    if (isValue && resumption.fetches && payloadEnd > payloadStart) memory.kept = [resumption, digestOf(publication)];
-    return 'new';
+    const isKept = link.confirmed === 0 && retain && resumption.fetches && payloadEnd > payloadStart;
+    memory.keptOn = isKept ? connection : 0;
+    const isRepeat = link.confirmed > 0 && wasKept && retain && memory.digests[0] === digestOf(publication);
+    return isRepeat ? 'repeated' : 'new';
   }
 
+  /** Whether the topic has ever come with RETAIN. */
   hasValue(topic: string): boolean {
-    return this.topics.get(topic)?.hasValue === true;
+    return (this.topics.get(topic)?.session ?? 0) > 0;
   }
 
-  noteValue(topic: string): void {
-    this.of(topic).hasValue = true;
-  }
-
-  /** Whether the topic has had a message with RETAIN since the latest SUBSCRIBE, so that the next cannot be old. */
-  hasHadFirst(topic: string, localTopic: string): boolean {
-    return this.isServed(this.latest, topic, localTopic);
-  }
-
-  noteFirst(topic: string, localTopic: string): void {
-    this.note([this.latest], topic, localTopic);
+  /** Whether a value that matches the filter has come in this session. */
+  hasBrought(filter: string): boolean {
+    for (const [topic, { session }] of this.topics) if (session === this.session && matches(filter, topic)) return true;
+    return false;
   }
 
   /**
-   * Whether a message with RETAIN is a fetched value.
-   * @param filter that of the rule which takes it; null = any
+   * What a message with RETAIN is. Where live messages may have the flag too, only its content makes it known. If that
+   * takes a live message for the answer, the answer comes next and takes its place.
+   * @param held what is retained here
    */
-  isAwaited(filter: string | null, topic: string, localTopic: string): boolean {
-    return this.fetchesOf(filter, topic).some((fetch) => !this.isServed(fetch, topic, localTopic));
+  kindOf(publication: Publication, route: ValueRoute, held: Message | null): ValueKind {
+    const { filter, localTopic, retainFlag } = route;
+    const { topic } = publication;
+    const memory = this.topics.get(topic);
+    const awaits = (fetch: Fetch): boolean =>
+      memory?.served.some(([one, local]) => one === fetch && local === localTopic) !== true;
+    const quiet = this.fetchesOf(null, topic).filter(({ cause }) => cause !== 'connect');
+    const isFetched = this.fetchesOf(filter, topic).some((fetch) => fetch.cause === 'connect' && awaits(fetch));
+    const wasSeen = (): boolean => this.pending !== null && memory?.digests.includes(digestOf(publication)) === true;
+    if (isFetched) return memory?.doubt && wasSeen() ? 'known' : 'fetched';
+    if (retainFlag === 'stripped' && quiet.some(({ cause }) => cause === 'doubt')) return 'known';
+    if (quiet.some(awaits) && (wasSeen() || isHeld(publication, held))) return 'known';
+    return retainFlag === 'exact' && (route.fetchesNothing || !awaits(this.latest)) ? 'new' : 'old';
   }
 
-  /** Call once that value is accepted. A refused one may come again. */
-  serve(filter: string | null, topic: string, localTopic: string): void {
-    this.note(this.fetchesOf(filter, topic), topic, localTopic);
+  /** Call once a message with RETAIN is accepted. A refused one may come again. */
+  taken(publication: Publication, { filter, localTopic }: ValueRoute, kind: ValueKind): void {
+    const { topic } = publication;
+    const memory = this.of(topic);
+    const running = this.fetchesOf(null, topic);
+    const answered = kind === 'fetched' ? this.fetchesOf(filter, topic) : [];
+    if (kind === 'known') answered.push(...running);
+    else memory.digests = [digestOf(publication)];
+    memory.session = this.session;
+    if (kind === 'new') return;
+    const others = memory.served.filter(([fetch, local]) =>
+      fetch === this.latest ? local !== localTopic : running.includes(fetch),
+    );
+    memory.served = [...others, ...[this.latest, ...answered].map((fetch) => [fetch, localTopic] as const)];
+    if (this.pending !== null && answered.length > 0) this.pending.valueMs = this.clock.mono();
+  }
+
+  /** A message has come without RETAIN on a topic that has, or has had, a retained value. */
+  doubted(publication: Publication, localTopic: string, held: Message | null): void {
+    const memory = this.of(publication.topic);
+    const isEmpty = publication.payloadEnd === publication.payloadStart;
+    const wasEmptied = memory.doubt?.isEmpty === true && memory.doubt.held === held;
+    memory.doubt = { localTopic, held, isEmpty: isEmpty || wasEmptied, atMs: this.clock.mono() };
+    if (memory.digests.push(digestOf(publication)) > MAX_DIGESTS) memory.digests.splice(1, 1);
+  }
+
+  /** Whether the remote may have replaced this retained copy: a doubtful message has come since it was set. */
+  isDoubted(topic: string, held: Message): boolean {
+    return this.topics.get(topic)?.doubt?.held === held;
+  }
+
+  private expectValues(): void {
+    const nowMs = this.clock.mono();
+    this.pending = { valueMs: nowMs, messageMs: nowMs };
   }
 
   private of(topic: string): TopicMemory {
-    const memory = this.topics.get(topic) ?? { hasValue: false, served: [], currentIn: null, kept: null };
+    const memory = this.topics.get(topic) ?? new TopicMemory();
     remember(this.topics, topic, memory, MAX_TOPICS);
     return memory;
-  }
-
-  private isServed(fetch: Fetch, topic: string, localTopic: string): boolean {
-    return this.topics.get(topic)?.served.some(([one, local]) => one === fetch && local === localTopic) === true;
-  }
-
-  private note(fetches: readonly Fetch[], topic: string, localTopic: string): void {
-    const memory = this.of(topic);
-    const live = [this.latest, ...this.fetchesOf(null, topic)];
-    memory.served = memory.served.filter(([one]) => live.includes(one));
-    for (const fetch of fetches) memory.served.push([fetch, localTopic]);
-  }
-
-  private begin(topicFilter: string): void {
-    this.running.set(topicFilter, { endMs: this.clock.mono() + FETCH_MS });
   }
 
   private fetchesOf(filter: string | null, topic: string): Fetch[] {
     if (filter !== null) return [this.running.get(filter) ?? []].flat();
     return [...this.running].flatMap(([one, fetch]) => (matches(one, topic) ? fetch : []));
   }
+}
+
+export function isHeld(publication: Publication, held: Message | null): boolean {
+  return held !== null && Buffer.compare(held.payload, publication.payload()) === 0;
 }
 
 function digestOf(publication: Publication): number {

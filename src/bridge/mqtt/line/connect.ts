@@ -1,8 +1,10 @@
-// Builds an MQTT bridge's dial target and its CONNECT and SUBSCRIBE packets. Pure: options in, packets out. Sources:
+// Builds an MQTT bridge's dial target and its CONNECT and SUBSCRIBE packets. Sources:
 // MQTT 5.0 and 3.1.1 sections 3.1, 3.8; the bridge bit 0x80 of the Protocol Level.
 
+import { randomBytes } from 'node:crypto';
 import { parseBrokerUrl } from '../../../base/net/broker-url.ts';
 import { SYSTEM_TLS } from '../../../base/net/system-tls.ts';
+import { cutText } from '../../../base/text/cut.ts';
 import { BRIDGE_MARK, ORDERED_MARK } from '../../../mqtt/bridge-mark.ts';
 import type { Frame } from '../../../mqtt/codec/codec.ts';
 import type {
@@ -128,6 +130,20 @@ function willOf(options: MqttBridgeOptions, clientId: string, five: boolean): Wi
   };
 }
 
+/** A client id distinct from any bridge's, and short enough for the protocol version. */
+export function standInId({ clientId, protoVer }: Pick<MqttBridgeOptions, 'clientId' | 'protoVer'>): string {
+  const end = `-test-${randomBytes(3).toString('hex')}`;
+  const begin = clientId ?? 'tidegate';
+  return `${protoVer !== 5 ? cutText(begin, 23 - end.length) : begin}${end}`;
+}
+
+/** Whether the options ask for something that 3.1.1 cannot do, so that no load may cost the bridge MQTT 5. */
+export function usesFive(options: MqttBridgeOptions): boolean {
+  const will = willOf(options, '', true);
+  if (options.preset !== 'none' || (will !== null && (will.properties !== null || will.delayInterval > 0))) return true;
+  return options.subscription.some((rule) => rule.retainHandling > 0 || !rule.noLocal);
+}
+
 /** Largest packet accepted from the remote, as advertised in CONNECT. */
 export function maxIncomingBytes({ connProperties, gatewayPacketSize }: MqttBridgeOptions): number {
   return Math.min(connProperties.maximumPacketSize || MAX_PACKET, gatewayPacketSize || MAX_PACKET);
@@ -186,11 +202,33 @@ const RETURN_CODES = [
   'not authorised',
 ];
 
+/** The same for MQTT 5 (section 3.2.2.2). */
+const REFUSALS: ReadonlyMap<number, string> = new Map([
+  [0x81, 'malformed packet'],
+  [0x82, 'protocol error'],
+  [0x85, RETURN_CODES[2]],
+  [0x86, RETURN_CODES[4]],
+  [0x87, RETURN_CODES[5]],
+  [0x88, RETURN_CODES[3]],
+  [0x89, 'server busy'],
+  [0x8a, 'banned'],
+  [0x8c, 'authentication method not supported'],
+  [0x90, 'topic name not valid'],
+  [0x95, 'packet too large'],
+  [0x97, 'quota exceeded'],
+  [0x9a, 'RETAIN not supported'],
+  [0x9b, 'QoS not supported'],
+  [0x9c, 'use another server'],
+  [0x9d, 'server moved'],
+  [0x9f, 'too many connections'],
+]);
+
 /** Describes why the remote broker refused the connection. */
 export function connackText(version: number, { reasonCode, properties }: ConnackPacket): string {
   if (version < 5) return RETURN_CODES[reasonCode] ?? `return code ${reasonCode}`;
   const text = properties?.reasonString === undefined ? '' : `: ${properties.reasonString}`;
-  return `reason code 0x${reasonCode.toString(16)}${text}`;
+  const words = REFUSALS.get(reasonCode) ?? 'for a reason of its own';
+  return `${words} (reason code 0x${reasonCode.toString(16)})${text}`;
 }
 
 /** Whether this is a CONNACK that refuses the protocol level, in the form of any version: the remote uses its own. */

@@ -57,7 +57,7 @@ import { connackText, maxIncomingBytes, refusesVersion } from './connect.ts';
 import { KeepAlive, slowLineMs, type TimeoutScale } from './keep-alive.ts';
 import { OpenPings } from './pings.ts';
 import type { SizeSuspicion } from './size-suspicion.ts';
-import { NO_TERMS } from './terms.ts';
+import { NO_TERMS, type RemoteLimits, type Terms } from './terms.ts';
 
 /** Packet ids 1 to 65,000 belong to queued messages; those above to requests.ts, except NOTICE_PACKET_ID. */
 export const PUBLISH_IDS = 65_000;
@@ -147,7 +147,6 @@ export class RemoteConnection {
   readonly version: Version;
   readonly bridgeBit: boolean;
   readonly name: string;
-  /** Set once the bridge uses the connection. */
   terms = NO_TERMS;
   /** The limits of the remote and of the options; known after CONNACK. */
   receiveMaximum: number | null = null;
@@ -176,6 +175,7 @@ export class RemoteConnection {
   private readonly startedMs: number;
   private timer: Timer | null = null;
   private paused = false;
+  private cleanStart = true;
   private readonly pings = new OpenPings();
   private foreign: string | null = null;
   /** The next answer to a ping replaces the round trip. */
@@ -236,6 +236,12 @@ export class RemoteConnection {
     return this.writer.queuedBytes < WRITE_BUFFER;
   }
 
+  /** null before MQTT 5. */
+  get announced(): RemoteLimits | null {
+    const { receiveMaximum, maximumPacketSize, maximumQos, retainAvailable } = this;
+    return receiveMaximum === null ? null : { receiveMaximum, maximumPacketSize, maximumQos, retainAvailable };
+  }
+
   /** Whether a ping is open behind QoS 0 messages that the remote may not have read. */
   get awaitsMarker(): boolean {
     return this.unansweredAt > Math.max(1, this.confirmed) && this.pings.oldest !== undefined && !this.ignoresPings;
@@ -261,8 +267,15 @@ export class RemoteConnection {
     });
     this.connection.paceInput?.(this.parts.turn.pace, `remote broker ${this.connection.remote}`);
     this.connection.onData((chunk) => this.data(chunk));
+    this.cleanStart = connect.cleanStart;
     this.send(connect);
     this.timer = this.parts.clock.every(TICK_MS, () => this.tick());
+  }
+
+  /** The bridge keeps the accepted connection. */
+  use(terms: Terms): void {
+    const { maximumPacketSize, maximumQos, retainAvailable } = terms.drain ?? this;
+    Object.assign(this, { terms, maximumPacketSize, maximumQos, retainAvailable });
   }
 
   /**
@@ -495,7 +508,7 @@ export class RemoteConnection {
   }
 
   private connack(buffer: Buffer, frame: Frame): void {
-    const { options, version } = this;
+    const { version } = this;
     if (refusesVersion(buffer, frame)) {
       this.fail({
         kind: 'version',
@@ -515,7 +528,7 @@ export class RemoteConnection {
     this.state = 'open';
     this.roundTripMs = this.parts.clock.mono() - this.startedMs;
     // 3.1 has no Session Present flag; assume we got what we requested.
-    this.events.opened(version === 3 ? !options.cleanStart : packet.sessionPresent);
+    this.events.opened(version === 3 ? !this.cleanStart : packet.sessionPresent);
   }
 
   private limit({ properties }: ConnackPacket): void {

@@ -7,17 +7,27 @@ import type { BridgeState, EndpointStatus } from '../../bridge.ts';
 import { BRIDGE_METRICS } from '../../counters.ts';
 import type { MqttBridgeOptions, MqttParts } from '../options.ts';
 import {
-  type ConnectForm,
   connectPacket,
   maxIncomingBytes,
   refusedWillAdvice,
   remoteTarget,
+  standInId,
   unansweredText,
   willAdvice,
 } from './connect.ts';
 import { type ConnectionEnd, type ConnectionEvents, type LineState, RemoteConnection } from './connection.ts';
 import { certificateDoubt, isLockout } from './lockout.ts';
-import { connectForms, firstOpening, formOf, type OpeningEvent, type OpeningState, step } from './opening.ts';
+import type { RemoteNotes } from './notes.ts';
+import {
+  firstOpening,
+  type LineLoad,
+  type LoginForm,
+  loginForms,
+  type OpeningEvent,
+  type OpeningState,
+  type ProvenForm,
+  step,
+} from './opening.ts';
 import { credentialsOf } from './presets.ts';
 import { type DialEvents, Reconnector } from './reconnect.ts';
 import type { RemoteSession } from './session.ts';
@@ -31,6 +41,8 @@ export const GOODBYE_MS = 500;
 export interface LineUser extends Omit<ConnectionEvents, 'opened' | 'ended'> {
   readonly options: MqttBridgeOptions;
   readonly clientId: string;
+  /** Whether the remote's session may hold a message that the bridge has begun to send. */
+  readonly isResending: boolean;
   connected(link: RemoteConnection): void;
   /** An open connection has ended. Call again() for the next one. */
   lost(link: RemoteConnection, end: ConnectionEnd): void;
@@ -42,8 +54,6 @@ export class BridgeLine implements DialEvents {
   readonly state: LineState;
   /** The connection, once the remote has accepted it. */
   link: RemoteConnection | null = null;
-  /** The bridge is between two connections of different versions, which is no outage. */
-  isSwitching = false;
   /** Monotonic time at which the connection is to be replaced. */
   renewMs = Number.POSITIVE_INFINITY;
   private readonly user: LineUser;
@@ -51,18 +61,22 @@ export class BridgeLine implements DialEvents {
   private readonly session: RemoteSession;
   private readonly labels: { readonly bridge: string; readonly type: 'mqtt' };
   private readonly reconnector: Reconnector;
-  private opening: OpeningState;
+  private readonly notes: RemoteNotes;
+  /** By the URL of the server. */
+  private readonly openings = new Map<string, OpeningState>();
   private connection: RemoteConnection | null = null;
-  /** How the last attempt has ended; null if it was not dialled, or was accepted. */
-  private refusal: ConnectionEnd | null = null;
+  /** What follows the attempt or the connection that has just ended. */
+  private next: OpeningState['next'] = 'later';
   private watch: WindowWatch | null = null;
-  private readonly warnings = new Set<'MQB-FALLBACK' | 'MQB-WINDOW'>();
+  /** Each warning is logged once. */
+  private readonly warnings = new Set<string>();
 
-  constructor(user: LineUser, parts: MqttParts, session: RemoteSession) {
+  constructor(user: LineUser, parts: MqttParts, session: RemoteSession, notes: RemoteNotes) {
     const { options } = user;
     this.user = user;
     this.parts = parts;
     this.session = session;
+    this.notes = notes;
     this.labels = { bridge: options.name, type: 'mqtt' };
     this.state = {
       timeoutScale: { timeouts: 0 },
@@ -71,7 +85,6 @@ export class BridgeLine implements DialEvents {
       receivedBytes: parts.metrics.cell(BRIDGE_METRICS.wireReceived, this.labels),
     };
     this.reconnector = new Reconnector(options, parts, this);
-    this.opening = firstOpening(options, session.isKnown);
   }
 
   /** The current server; may hold a secret. */
@@ -79,9 +92,22 @@ export class BridgeLine implements DialEvents {
     return this.reconnector.url;
   }
 
-  /** That of the next attempt. */
-  get form(): ConnectForm {
-    return formOf(this.opening, this.url);
+  /** That of the current connection, or of the next attempt. */
+  get form(): LoginForm {
+    return this.opening.forms[this.opening.index];
+  }
+
+  /** The bridge is between two connections by choice, which is no outage. */
+  get isSwitching(): boolean {
+    return this.link === null && this.opening.isChanging;
+  }
+
+  /** Set while the remote's window makes the queue grow, and the bridge can do nothing about it. */
+  get problem(): string | null {
+    const { watch } = this;
+    if (this.link === null || watch?.makesQueueGrow !== true || this.opening.isChanging) return null;
+    const limit = `the remote broker allows only ${watch.receiveMaximum} messages in flight`;
+    return `the queue grows, because ${limit}; raise its Receive Maximum (max_inflight_messages in mosquitto)`;
   }
 
   start(): void {
@@ -108,46 +134,42 @@ export class BridgeLine implements DialEvents {
    * @param mended the cause is gone, so there is no reason to wait
    */
   again(mended: boolean): number {
-    const { refusal } = this;
-    this.isSwitching = false;
-    if (refusal !== null) this.step({ kind: 'failed', end: refusal });
-    const stepsDown = refusal !== null && this.opening.stepsDown;
-    return this.reconnector.again(mended, stepsDown, stepsDown && refusal.kind === 'version');
+    return this.reconnector.again(mended, this.isSwitching ? 'prompt' : this.next);
   }
 
   /** Dials the successor of a connection that was due to be replaced. Call after hangUp(). */
   renew(): void {
-    this.isSwitching = this.opening.chosenVersion !== null;
-    this.step({ kind: 'replaced' });
     if (this.isSwitching) this.reconnector.redial();
-    else this.reconnector.again(true);
+    else {
+      this.step({ kind: 'lost' });
+      this.reconnector.again(true, 'later');
+    }
   }
 
-  /** Changes to 3.1.1 while the remote's Receive Maximum is too small for the line, and back afterwards. */
-  watchWindow(nowMs: number, sender: SenderCounts & { readonly needsFive: boolean }): void {
+  /** Call periodically while connected. Sets renewMs if another form would serve the traffic better. */
+  review(nowMs: number, sender: SenderCounts | null, needs: Pick<LineLoad, 'needsFive' | 'missesCommands'>): void {
     const { watch, link } = this;
-    const { options } = this.user;
-    if (watch === null || link === null || this.opening.chosenVersion !== null) return;
-    watch.tick(nowMs, sender, link.roundTripMs);
-    if (link.version < 5) {
-      // A clean session would miss the commands that come between the two connections.
-      const missesCommands = options.cleanStart && (options.subscription.length > 0 || options.transparent);
-      if (watch.suffices && !missesCommands) this.step({ kind: 'chosen', version: 5 });
-    } else if (watch.isTooSmall) {
-      const isFree = options.protoVer === null && options.preset === 'none' && options.timestamps !== true;
-      if (isFree && !sender.needsFive) this.step({ kind: 'chosen', version: 4 });
-      else if (this.warnings.has('MQB-WINDOW')) return;
-      this.warnings.add('MQB-WINDOW');
-      const fields = { receive_maximum: watch.receiveMaximum, proto_ver: this.opening.chosenVersion ?? 5 };
-      this.parts.log('warn', 'MQB-WINDOW', { ...this.labels, ...fields, queued: sender.length });
-    }
-    if (this.opening.chosenVersion !== null) this.renewMs = nowMs;
+    if (link === null || this.opening.isChanging) return;
+    if (sender !== null) watch?.tick(nowMs, sender, link.roundTripMs);
+    const limits = watch?.isTooSmall === true ? link.announced : null;
+    this.step({ kind: 'load', nowMs: this.parts.clock.now(), limits, isLight: watch?.suffices === true, ...needs });
+    const { isChanging } = this.opening;
+    if (isChanging) this.renewMs = nowMs;
+    if (limits === null && this.problem === null) return;
+    const fields = { receive_maximum: watch?.receiveMaximum, proto_ver: this.form.version };
+    this.warn('MQB-WINDOW', fields, { queued: sender?.length });
+  }
+
+  /** Says that the remote does not grant a wish. */
+  fellBack(fields: Readonly<Record<string, unknown>>): void {
+    this.warn('MQB-FALLBACK', { server: maskUrl(this.url), ...fields });
   }
 
   dialled(socket: Connection): void {
     const { parts, user, url } = this;
     const { options } = user;
-    const form = formOf(this.opening, url);
+    const { form } = this;
+    const { usesStandIn, discard } = this.opening;
     const connection = new RemoteConnection(socket, form, options, parts, this.state, {
       opened: (present) => this.opened(connection, present),
       message: (publication, flaw) => user.message(publication, flaw),
@@ -161,8 +183,11 @@ export class BridgeLine implements DialEvents {
     this.renewMs = parts.clock.mono() + (renewMs ?? Number.POSITIVE_INFINITY);
     parts.turn.enter();
     try {
-      const connect = connectPacket({ ...options, ...credentials }, user.clientId, maxIncomingBytes(options), form);
-      connection.start({ ...connect, cleanStart: connect.cleanStart || form.discards });
+      const clientId = usesStandIn ? standInId(options) : user.clientId;
+      const login = { ...this.optionsOfForm, ...credentials };
+      const connect = connectPacket(login, clientId, maxIncomingBytes(options), form);
+      const cleanStart = form.cleanStart || discard === 'found';
+      connection.start({ ...connect, cleanStart, will: usesStandIn ? null : connect.will });
     } catch (error) {
       connection.close(0);
       this.ended({ kind: 'refused', reason: errorText(error), reasonCode: 0 });
@@ -171,51 +196,68 @@ export class BridgeLine implements DialEvents {
   }
 
   undialled(state: 'retrying' | 'error', reason: string): void {
-    this.refusal = null;
+    if (this.isSwitching) this.step({ kind: 'lost' });
+    this.next = 'later';
     this.user.unconnected(state, reason, false);
   }
 
+  private get opening(): OpeningState {
+    const { url, openings, session } = this;
+    const opening = openings.get(url) ?? firstOpening(this.user.options, this.readProven(), session.isKnown);
+    openings.set(url, opening);
+    return opening;
+  }
+
   private step(event: OpeningEvent): void {
-    this.opening = step(this.opening, this.url, event);
+    const before = this.opening;
+    const after = step(before, event);
+    this.openings.set(this.url, after);
+    if (after.proven !== before.proven)
+      this.notes.set(this.formKey, JSON.stringify([wishesOf(after.options), after.proven]));
+  }
+
+  private get formKey(): string {
+    return `form ${maskUrl(this.url)}`;
+  }
+
+  private readProven(): ProvenForm | null {
+    const [wishes, proven] = JSON.parse(this.notes.get(this.formKey) ?? '[]') as [string?, ProvenForm?];
+    return wishes === wishesOf(this.user.options) ? (proven ?? null) : null;
+  }
+
+  private get optionsOfForm(): MqttBridgeOptions {
+    return { ...this.user.options, cleanStart: this.form.cleanStart };
+  }
+
+  private get identity(): string {
+    return `${this.user.clientId} ${this.url}`;
+  }
+
+  private warn(id: 'MQB-FALLBACK' | 'MQB-WINDOW', fields: object, more: object = {}): void {
+    const text = JSON.stringify([id, fields]);
+    if (!this.warnings.has(text)) this.parts.log('warn', id, { ...this.labels, ...fields, ...more });
+    this.warnings.add(text);
   }
 
   private opened(connection: RemoteConnection, present: boolean): void {
-    const { reconnector, session, user } = this;
-    const identity = `${user.clientId} ${this.url}`;
-    const { discard } = this.opening.servers[this.url];
-    const isUsable = discard === 'done' || connection.version === 5 || (discard === 'due' && !present);
-    this.step({ kind: 'accepted', present, isOurs: isUsable && session.opened(identity, present) });
-    const { terms } = this.opening;
-    this.refusal = null;
-    reconnector.opened();
+    const { reconnector, session, identity } = this;
+    this.step({ kind: 'accepted', present, isOurs: session.mayBe(identity), nowMs: this.parts.clock.now() });
+    const { terms, index } = this.opening;
     if (terms === null) {
       this.hangUp();
       reconnector.redial();
       return;
     }
-    connection.terms = terms;
+    reconnector.opened();
+    session.opened(identity, terms.isResumed);
+    connection.use(terms);
     this.link = connection;
-    const { version, bridgeBit } = connection;
-    const isByChoice = this.startWatch(connection);
-    const [best] = connectForms(user.options);
-    const isBest = version === best.version && bridgeBit === best.bridgeBit;
-    if (!isBest && !isByChoice && !this.warnings.has('MQB-FALLBACK')) {
-      this.warnings.add('MQB-FALLBACK');
-      const fields = { server: maskUrl(this.url), proto_ver: version, bridge_bit: bridgeBit };
-      this.parts.log('warn', 'MQB-FALLBACK', { ...this.labels, ...fields });
-    }
-    user.connected(connection);
-  }
-
-  /** Returns whether the new connection has 3.1.1 because of the remote's window. */
-  private startWatch({ version, receiveMaximum }: RemoteConnection): boolean {
-    const hasChosenOlder = this.opening.chosenVersion === 4;
-    // If the remote has not taken 3.1.1, it is not asked again while this connection lasts.
-    const watched = hasChosenOlder === version < 5 ? (receiveMaximum ?? this.watch?.receiveMaximum) : undefined;
-    this.watch = watched === undefined ? null : new WindowWatch(watched);
-    this.step({ kind: 'chosen', version: null });
-    this.isSwitching = false;
-    return hasChosenOlder && version < 5;
+    const limits = terms.drain ?? connection.announced;
+    this.watch = limits === null ? null : new WindowWatch(limits.receiveMaximum);
+    const { version, bridgeBit, cleanStart } = this.form;
+    if (index > 0 && terms.drain === null)
+      this.fellBack({ proto_ver: version, bridge_bit: bridgeBit, clean_start: cleanStart });
+    this.user.connected(connection);
   }
 
   private ended(end: ConnectionEnd): void {
@@ -223,7 +265,8 @@ export class BridgeLine implements DialEvents {
     this.connection = this.link = null;
     if (link === null) this.unopened(end);
     else {
-      this.step({ kind: 'chosen', version: null });
+      this.step({ kind: 'lost' });
+      this.next = 'later';
       this.user.lost(link, end);
     }
   }
@@ -238,13 +281,21 @@ export class BridgeLine implements DialEvents {
     const doubt = kind === 'closed' ? certificateDoubt(remoteTarget(url, options), reason, nowMs) : null;
     const unexplained = kind === 'closed' && doubt?.certain !== true;
     const transient = unexplained || kind === 'abandoned' || (kind === 'version' && hasLowerForm);
-    const connect = connectPacket(options, user.clientId, 0, form);
+    const connect = connectPacket(this.optionsOfForm, user.clientId, 0, form);
     const refusal = kind === 'refused' ? refusedWillAdvice(connect, reasonCode) : '';
     const advice = unexplained ? willAdvice(connect, options) : refusal;
     const certain = doubt?.certain === true || isLockout(reasonCode) || (kind === 'version' && !hasLowerForm);
-    if (certain || (doubt !== null && options.tls?.cert)) this.reconnector.lockedOut(certain);
-    this.refusal = end;
+    this.step({ kind: 'failed', end: kind, mayWait: this.session.mayHold(this.identity) || user.isResending });
+    this.next = this.opening.next;
+    if (this.next !== 'prompt' && (certain || (doubt !== null && options.tls?.cert)))
+      this.reconnector.lockedOut(certain);
     const text = end.foreign ?? unansweredText(end, options, form, doubt) + advice;
     user.unconnected(transient ? 'retrying' : 'error', text, true);
   }
+}
+
+/** A proven form holds only as long as these stay the same. */
+function wishesOf(options: MqttBridgeOptions): string {
+  const forms = loginForms(options).map((form) => `${form.version}${+form.bridgeBit}${+form.cleanStart}`);
+  return [options.clientId, ...forms].join(' ');
 }

@@ -11,10 +11,8 @@
 //   4. It subscribes only in a clean session, so a test that is cut short leaves no subscription.
 // MQTT has no way to ask without logging in, which disconnects the session's client and cancels its delayed will.
 
-import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorText } from '../../../base/errors.ts';
-import { cutText } from '../../../base/text/cut.ts';
 import { PHRASES, phrase } from '../../../base/text/phrases.ts';
 import { encodeConnect } from '../../../mqtt/codec/connect.ts';
 import { PacketCutter } from '../../../mqtt/codec/cutter.ts';
@@ -26,14 +24,14 @@ import { encodeSubscribe } from '../../../mqtt/codec/subscribe.ts';
 import type { AckPacket, ConnackPacket, ControlPacket, Version } from '../../../mqtt/packet.ts';
 import { CONNACK, DISCONNECT, PUBACK, PUBLISH, SUBACK, SUBSCRIBE } from '../../../mqtt/packet-type.ts';
 import type { Properties } from '../../../mqtt/property.ts';
-import { UNSUPPORTED_PROTOCOL_VERSION } from '../../../mqtt/reason.ts';
+import * as codes from '../../../mqtt/reason.ts';
 import { isShared } from '../../../mqtt/topic.ts';
 import type { Connection } from '../../../transport/transport.ts';
 import type { MqttBridgeOptions } from '../options.ts';
-import { connectPacket, NEVER_EXPIRES, refusesVersion, remoteTarget, unansweredText } from './connect.ts';
+import { connectPacket, NEVER_EXPIRES, refusesVersion, remoteTarget, standInId, unansweredText } from './connect.ts';
 import { PUBLISH_IDS } from './connection.ts';
 import { certificateDoubt } from './lockout.ts';
-import { connectForms, mayBeVersion } from './opening.ts';
+import { connectForms } from './opening.ts';
 import { credentialsOf, dialectOf } from './presets.ts';
 
 /** Bytes read before giving up: subscribing may trigger retained messages. */
@@ -125,7 +123,7 @@ class Answers {
   private packet(buffer: Buffer): boolean {
     const { frame } = this.cutter;
     if (frame.type === PUBLISH) return true;
-    const reasonCode = this.version === 5 ? UNSUPPORTED_PROTOCOL_VERSION : 1;
+    const reasonCode = this.version === 5 ? codes.UNSUPPORTED_PROTOCOL_VERSION : 1;
     const packet: ControlPacket = refusesVersion(buffer, frame)
       ? { type: CONNACK, sessionPresent: false, reasonCode, properties: null }
       : decodePacket(this.version, buffer, frame, 'server');
@@ -144,12 +142,16 @@ function send(connection: Connection, bytes: Buffer): void {
   connection.write(bytes, () => {});
 }
 
-/** A client id distinct from any bridge's, and short enough for the protocol version. */
-function probeClientId({ clientId, protoVer }: Pick<MqttBridgeOptions, 'clientId' | 'protoVer'>): string {
-  const end = `-test-${randomBytes(3).toString('hex')}`;
-  const begin = clientId ?? 'tidegate';
-  return `${protoVer !== 5 ? cutText(begin, 23 - end.length) : begin}${end}`;
-}
+/** The refusals of MQTT 5 that the test reports at once, since each further login may count as a wrong password. */
+const FINAL_REFUSALS: ReadonlySet<number> = new Set([
+  codes.BAD_USER_NAME_OR_PASSWORD,
+  codes.NOT_AUTHORIZED,
+  codes.SERVER_UNAVAILABLE,
+  codes.SERVER_BUSY,
+  codes.BANNED,
+  codes.QUOTA_EXCEEDED,
+  codes.CONNECTION_RATE_EXCEEDED,
+]);
 
 export interface BrokerQuestion {
   /** Opens a connection to `server`. */
@@ -177,7 +179,7 @@ interface Login {
 export async function askBroker(question: BrokerQuestion): Promise<MqttAnswers> {
   const { options, signal } = question;
   const boundId = dialectOf(options).boundId ? options.clientId : null;
-  const clientId = boundId ?? probeClientId(options);
+  const clientId = boundId ?? standInId(options);
   const stored = await askStoredSession(question, clientId);
   if (stored !== null) return stored;
   if (boundId !== null) await sleep(BOUND_ID_PAUSE_MS, null, { signal });
@@ -246,7 +248,7 @@ async function logIn<Result>(
       });
       if (connack?.type !== CONNACK) continue;
       const code = connack.reasonCode;
-      if (hasLowerForm && (version === 5 ? code !== 0 && mayBeVersion(code) : code === 1)) continue;
+      if (hasLowerForm && (version === 5 ? code !== 0 && !FINAL_REFUSALS.has(code) : code === 1)) continue;
       const withoutBit = version < 5 && !bridgeBit && forms.some((one) => one.bridgeBit);
       return await use({
         connection,

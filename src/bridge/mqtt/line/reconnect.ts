@@ -16,6 +16,7 @@ import type { MqttBridgeOptions, MqttParts } from '../options.ts';
 import { remoteTarget } from './connect.ts';
 import { certificateDoubt } from './lockout.ts';
 
+const FIRST_MS = 100;
 /** A connection that ends sooner than this does not reset the backoff. */
 const STABLE_MS = 10_000;
 const LOCKOUT = { firstMs: 100, maxMs: 60_000, jitter: 0.2 } as const;
@@ -69,7 +70,7 @@ export class Reconnector {
       doubtedSinceMs: null,
     }));
     this.files = tlsFiles(options.tls ?? {});
-    this.backoff = new Backoff({ firstMs: 100, maxMs: options.backoffMaxMs, jitter: 0.5, random: parts.random });
+    this.backoff = new Backoff({ firstMs: FIRST_MS, maxMs: options.backoffMaxMs, jitter: 0.5, random: parts.random });
   }
 
   /** The current server; may hold a secret. */
@@ -146,18 +147,18 @@ export class Reconnector {
   /**
    * Schedules the next attempt and returns its delay in ms.
    * @param mended the cause is gone, so there is no reason to wait
-   * @param stepsDown the next attempt has a plainer form, and goes to the same server
-   * @param isPrompt that attempt need not wait
+   * @param next a plainer form goes to the same server, and a prompt one without a pause
    */
-  again(mended: boolean, stepsDown = false, isPrompt = false): number {
+  again(mended: boolean, next: 'later' | 'plainer' | 'prompt'): number {
+    if (next === 'prompt') return Math.round(this.schedule(FIRST_MS));
     const { openedMs } = this;
     this.openedMs = null;
     const livedMs = openedMs === null ? 0 : this.parts.clock.mono() - openedMs;
     const stable = mended || livedMs >= Math.max(STABLE_MS, this.options.backoffMaxMs);
-    if (stable || isPrompt) this.backoff.reset();
+    if (stable) this.backoff.reset();
     // A server that accepts and soon disconnects is treated like one that does not answer.
     if (stable) this.index = 0;
-    else if (!stepsDown) this.index = (this.index + 1) % this.servers.length;
+    else if (next === 'later') this.index = (this.index + 1) % this.servers.length;
     return Math.round(this.schedule(this.backoff.next()));
   }
 

@@ -65,18 +65,23 @@ export class RemoteSession {
     return this.identity !== null;
   }
 
-  /**
-   * Called on connect. Returns true if the session resumes: the remote has kept one (`present`) and it has the same
-   * identity.
-   */
-  opened(identity: string, present: boolean): boolean {
+  /** Whether a session that the remote reports for this client id and server is the one that is recorded here. */
+  mayBe(identity: string): boolean {
+    return this.identity === null || this.identity === identity;
+  }
+
+  /** Whether messages may wait for the bridge at that server. */
+  mayHold(identity: string): boolean {
+    return this.identity === identity && this.filters.size + this.inbound.size > 0;
+  }
+
+  /** Called on connect. */
+  opened(identity: string, resumed: boolean): void {
     const { journal, key } = this;
-    const resumed = present && (this.identity === null || this.identity === identity);
     if (!resumed) this.clear();
-    if (this.identity === identity) return resumed;
+    if (this.identity === identity) return;
     this.identity = identity;
     if (journal.durable) journal.sessionPut({ ...ENDLESS, clientId: key, username: identity });
-    return resumed;
   }
 
   subscribing(topicFilter: string): void {

@@ -1,6 +1,6 @@
 // Notices when the remote's Receive Maximum, and not the line, keeps a bridge from catching up. mosquitto allows 20
 // messages for each round trip over MQTT 5, but has no such limit for QoS 1 over 3.1.1. It also notices when the
-// traffic would fit into that window again. Pure. Source: docs/concepts/mqtt-bridges.md, "The MQTT version".
+// traffic would fit into that window again. Pure. Source: docs/concepts/mqtt-bridges.md, "Load changes only the speed".
 
 const PERIOD_MS = 1000;
 /** From this size on, 3.1.1 would gain little (outgoing/window.ts). */
@@ -15,21 +15,25 @@ const BACKLOG_PERIODS = 30;
 /** It is large enough again when half of it would have done for this many periods in a row. */
 const CALM_PERIODS = 600;
 
-/** What the sender has now, and what the remote has acknowledged so far. */
+/** What the sender has now, and what the remote has answered so far. */
 export interface SenderCounts {
   readonly length: number;
-  readonly inflight: number;
-  readonly acknowledgedCount: number;
+  /** The messages that take a place in the remote's window. */
+  readonly inWindow: number;
+  /** Each stands for one round trip, so a message of QoS 2 has two. */
+  readonly answerCount: number;
 }
 
 /** One for each connection. */
 export class WindowWatch {
   readonly receiveMaximum: number;
-  private period: { readonly sinceMs: number; readonly length: number; readonly acknowledged: number } | null = null;
+  private period: { readonly sinceMs: number; readonly length: number; readonly answers: number } | null = null;
   /** Periods in a row in which the window was the limit and the backlog grew, and in which it had room to spare. */
   private growing = 0;
   private calm = 0;
   private isFarBehind = false;
+  /** The backlog when the window was last seen to make it grow; null once it has shrunk below that. */
+  private grownTo: number | null = null;
 
   /** @param receiveMaximum what the remote announces over MQTT 5 */
   constructor(receiveMaximum: number) {
@@ -40,22 +44,28 @@ export class WindowWatch {
     return this.receiveMaximum < LARGE_WINDOW && (this.growing >= GROWING_PERIODS || this.isFarBehind);
   }
 
+  get makesQueueGrow(): boolean {
+    return this.grownTo !== null;
+  }
+
   get suffices(): boolean {
     return this.calm >= CALM_PERIODS;
   }
 
-  tick(nowMs: number, { length, inflight, acknowledgedCount }: SenderCounts, roundTripMs: number): void {
+  tick(nowMs: number, { length, inWindow, answerCount }: SenderCounts, roundTripMs: number): void {
     const { period, receiveMaximum } = this;
     if (period !== null && nowMs - period.sinceMs < PERIOD_MS) return;
-    this.period = { sinceMs: nowMs, length, acknowledged: acknowledgedCount };
+    this.period = { sinceMs: nowMs, length, answers: answerCount };
     if (period === null) return;
-    const passed = acknowledgedCount - period.acknowledged;
+    const passed = answerCount - period.answers;
     // The time in which one window of messages has passed. A slow line or remote takes much more than a round trip.
     const windowMs = ((nowMs - period.sinceMs) * receiveMaximum) / passed;
     const isLong = Math.min(roundTripMs, windowMs) >= SHORT_LINE_MS;
-    const limits = isLong && inflight >= receiveMaximum && windowMs <= 2 * roundTripMs + TCP_DELAY_MS;
+    const limits = isLong && inWindow >= receiveMaximum && windowMs <= 2 * roundTripMs + TCP_DELAY_MS;
     this.growing = limits && length > period.length ? this.growing + 1 : 0;
     this.isFarBehind = limits && length > BACKLOG_PERIODS * passed;
     this.calm = windowMs >= 2 * roundTripMs && length <= receiveMaximum ? this.calm + 1 : 0;
+    if (this.growing >= GROWING_PERIODS) this.grownTo = period.length;
+    else if (length < (this.grownTo ?? 0)) this.grownTo = null;
   }
 }

@@ -74,13 +74,19 @@ export class Echoes {
 }
 
 /** Whether the bridge may subscribe to a topic on which it publishes. */
-function mayEcho({ forwards, subscription, transparent, batch }: MqttBridgeOptions): boolean {
-  const sent = batch ? [batch.topic] : forwards.filter(({ localTopic }) => localTopic !== '').map(remoteFilterOf);
-  if (transparent) return sent.length > 0;
-  const fetched = subscription.map(({ remoteTopic }) => levels(parseShare(remoteTopic)?.topicFilter ?? remoteTopic));
-  return sent.map(levels).some((one) => fetched.some((other) => intersect(one, other) !== null));
+function mayEcho(options: MqttBridgeOptions): boolean {
+  const { forwards, batch } = options;
+  return batch ? reads(options, batch.topic) : forwards.some((rule) => readTreeOf(options, rule) !== null);
 }
 
-function remoteFilterOf({ localTopic: filter, remoteTopic: target, prefix, suffix }: MqttForward): string {
-  return mappedFilter({ filter, target, prefix, suffix });
+/** The filter of a rule's remote topics, if the bridge may subscribe to some of them; otherwise null. */
+export function readTreeOf(options: MqttBridgeOptions, rule: MqttForward): string | null {
+  const { localTopic: filter, remoteTopic: target, prefix, suffix } = rule;
+  const tree = filter === '' ? null : mappedFilter({ filter, target, prefix, suffix });
+  return tree !== null && reads(options, tree) ? tree : null;
+}
+
+function reads({ subscription, transparent }: MqttBridgeOptions, tree: string): boolean {
+  const fetched = subscription.map(({ remoteTopic }) => levels(parseShare(remoteTopic)?.topicFilter ?? remoteTopic));
+  return transparent || fetched.some((filter) => intersect(levels(tree), filter) !== null);
 }

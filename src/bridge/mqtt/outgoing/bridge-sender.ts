@@ -12,9 +12,11 @@ import type { DropReason } from '../../counters.ts';
 import { type ConnectionEnd, newRemoteMessage, type RemoteConnection, type RemoteMessage } from '../line/connection.ts';
 import { dialectOf } from '../line/presets.ts';
 import type { Requests } from '../line/requests.ts';
+import type { MarkTest } from '../loops/mark-test.ts';
 import type { MqttBridgeOptions } from '../options.ts';
 import { asDeadLetter } from '../stamps.ts';
 import type { LineLimit } from './line-limit.ts';
+import type { MessageNeeds } from './needs.ts';
 import type { OrphanedIds } from './orphans.ts';
 import type { RetainedOrder } from './retained-order.ts';
 import type { StaleIds } from './stale-ids.ts';
@@ -63,6 +65,8 @@ export interface BridgeSenderParts {
   readonly retained: RetainedOrder;
   readonly orphans: OrphanedIds;
   readonly staleIds: StaleIds;
+  readonly needs: MessageNeeds;
+  readonly marks: MarkTest;
   readonly events: SenderEvents;
   /** How long a packet may wait on the line behind messages; null = no limit. */
   readonly mostQueueingMs: number | null;
@@ -78,6 +82,8 @@ export abstract class BridgeSender implements DispatchTarget {
   protected readonly retained: RetainedOrder;
   protected readonly orphans: OrphanedIds;
   protected readonly staleIds: StaleIds;
+  protected readonly needs: MessageNeeds;
+  protected readonly marks: MarkTest;
   protected readonly events: SenderEvents;
   protected readonly window: SendWindow;
   protected readonly mostQueueingMs: number | null;
@@ -100,6 +106,8 @@ export abstract class BridgeSender implements DispatchTarget {
     this.retained = retained;
     this.orphans = parts.orphans;
     this.staleIds = parts.staleIds;
+    this.needs = parts.needs;
+    this.marks = parts.marks;
     this.events = events;
     this.dispatcher = new Dispatcher(queue, this, clock);
     this.window = new SendWindow(clock, queue.durable, mostQueueingMs);

@@ -25,9 +25,12 @@ import {
 import { BRIDGE_METRICS, DROPS, type DropReason, RuleCounters } from '../../counters.ts';
 import { Traced } from '../../trace.ts';
 import type { UnreportedLosses } from '../batches/losses.ts';
-import { newRemoteMessage, type RemoteMessage } from '../line/connection.ts';
+import { newRemoteMessage, type RemoteConnection, type RemoteMessage } from '../line/connection.ts';
+import { RemoteNotes } from '../line/notes.ts';
 import { dialectOf, type RemoteDialect } from '../line/presets.ts';
+import { readTreeOf } from '../loops/echoes.ts';
 import { type GuardUser, type HeldForward, LOOP_PAUSE_MS, LoopGuard } from '../loops/loops.ts';
+import type { MarkTest } from '../loops/mark-test.ts';
 import type { BridgeTrail } from '../loops/trail.ts';
 import type { MqttBridgeOptions, MqttForward, MqttParts } from '../options.ts';
 import { forResponder, type ReturnPath } from '../responses.ts';
@@ -35,6 +38,7 @@ import { type Stamper, stampIn, withoutStamp } from '../stamps.ts';
 import { TopicMapper } from '../topic.ts';
 import type { BridgeSender, Obstacle } from './bridge-sender.ts';
 import { type LineUse, Overload } from './overload.ts';
+import { type FetchedValues, OwnValues } from './own-values.ts';
 import type { RemoteSender } from './sender.ts';
 
 /** What a rule does to a message unless it says otherwise. */
@@ -82,17 +86,19 @@ export interface ForwardsHost {
   readonly clientId: string;
   readonly sender: Pick<BridgeSender, 'pump' | 'length' | 'bytes'>;
   /** The way past the queue; null if messages wait for their batch. */
-  readonly direct: Pick<RemoteSender, 'backedUp' | 'passable' | 'pass' | 'ready' | 'sendNow'> | null;
+  readonly direct: Pick<RemoteSender, 'backedUp' | 'passable' | 'awaitsFive' | 'pass' | 'ready' | 'sendNow'> | null;
   /** null unless the bridge has `batch` or `timestamps`. */
   readonly stamper: Stamper | null;
   /** null unless it has `batch`. */
   readonly losses: UnreportedLosses | null;
-  readonly subscriptions: ReturnPath;
+  readonly subscriptions: ReturnPath & { readonly values: FetchedValues };
+  readonly marks: Pick<MarkTest, 'isRefused'>;
   readonly line: {
     /** null while there is no open connection. */
-    readonly link: LineUse | null;
-    /** The bridge is between two connections of different versions, which is no outage. */
+    readonly link: (LineUse & Pick<RemoteConnection, 'terms'>) | null;
+    /** The bridge is between two connections by choice, which is no outage. */
     readonly isSwitching: boolean;
+    readonly form: { readonly cleanStart: boolean };
   };
 }
 
@@ -121,15 +127,18 @@ class ForwardRule extends Mapping implements LocalReceiver {
   readonly index: number;
   readonly label: string;
   readonly envelope: EnvelopeDraft;
+  /** As in StoredRule. */
+  readonly readTree: string | null;
   subscription: LocalSubscription;
   private readonly forwards: Forwards;
 
-  constructor(index: number, all: readonly MqttForward[], counters: RuleCounters, forwards: Forwards) {
-    const options = all[index];
+  constructor(index: number, bridge: MqttBridgeOptions, counters: RuleCounters, forwards: Forwards) {
+    const options = bridge.forwards[index];
     super(options, counters);
+    this.readTree = readTreeOf(bridge, options);
     this.index = index;
     this.forwards = forwards;
-    this.label = labelOf(all, index);
+    this.label = labelOf(bridge.forwards, index);
     this.envelope = newEnvelope(0, { tag: index, label: this.label, priority: options.priority ?? 0 });
     this.subscription = { topicFilter: options.localTopic, qos: 2, receiver: this, retainHandling: 2 };
   }
@@ -183,6 +192,7 @@ export class Forwards implements GuardUser, ReturnPath {
   private pauseError: string | null = null;
   readonly queue: Queue;
   readonly overload: Overload;
+  readonly values: OwnValues;
   private options: MqttBridgeOptions;
   private readonly parts: MqttParts;
   private readonly warn: Log;
@@ -198,9 +208,6 @@ export class Forwards implements GuardUser, ReturnPath {
   private readonly earlier = new Map<string | null, Mapping>();
   /** For the messages of removed rules; created when there is one. */
   private orphans: RuleCounters | null = null;
-  private restoring = false;
-  /** The last takeRetained(), and how many of its rules have not got all their messages yet. */
-  private fetch = { lost: false, openCount: 0 };
   private hasCircled = false;
   /** Reused for every QoS 0 message that is not queued. */
   private readonly unqueued = newRemoteMessage();
@@ -218,6 +225,7 @@ export class Forwards implements GuardUser, ReturnPath {
     this.warn = warn;
     this.queue = queue;
     this.overload = new Overload(queue, parts.clock);
+    this.values = new OwnValues(new RemoteNotes(parts.broker.tables, 'owed', queue.name));
     this.trail = trail;
     this.host = host;
     this.labels = { bridge: options.name, type: 'mqtt' };
@@ -226,7 +234,11 @@ export class Forwards implements GuardUser, ReturnPath {
     this.dialect = dialectOf(options.batch ? { preset: 'none' } : options);
     this.maxQos = options.batch ? 2 : options.maxQos;
     // In 5.0, messages carry marks. Without proto_ver, the user has not said that every other hop keeps them.
-    this.guard = new LoopGuard(parts.clock, this, () => this.options.loopGuard && this.options.protoVer !== 5);
+    this.guard = new LoopGuard(
+      parts.clock,
+      this,
+      () => this.options.loopGuard && (this.options.protoVer !== 5 || host.marks.isRefused),
+    );
   }
 
   get firstMatch(): boolean {
@@ -239,14 +251,16 @@ export class Forwards implements GuardUser, ReturnPath {
     this.earlier.clear();
     this.rules = options.forwards.map((_, i) => {
       const counters = new RuleCounters(this.parts.metrics, options.name, 'mqtt', `forwards.${i}`, DROPS.forward);
-      return new ForwardRule(i, options.forwards, counters, this);
+      return new ForwardRule(i, options, counters, this);
     });
     const list = this.rules.map(({ options: { localTopic, priority = 0 }, label, index }) => {
       return { localTopic, priority, identity: this.firstMatch ? `${index} ${label}` : label };
     });
     this.queue.prioritize({ list, rulesOf: (...entry) => this.rulesOf(...entry).map(({ index }) => list[index]) });
     for (const { subscription } of this.rules) if (subscription.topicFilter !== '') client?.subscribe(subscription);
-    if (client !== null && this.fetch.openCount > 0) this.takeRetained(client, false);
+    if (client === null || !this.values.isSending) return;
+    this.values.restart(false);
+    this.sendValues(client);
   }
 
   leave(client: LocalClient | null): void {
@@ -254,26 +268,11 @@ export class Forwards implements GuardUser, ReturnPath {
     this.guard.end();
   }
 
-  /**
-   * Resubscribes the rules with `stored`, to fetch their retained messages. Within a turn, no message is missed.
-   * @param lost the remote has lost its state, so it also gets back what it sent; otherwise it may have newer values
-   */
-  takeRetained(client: LocalClient, lost: boolean): void {
-    const fetch = { lost: lost || (this.fetch.openCount > 0 && this.fetch.lost), openCount: 0 };
-    this.fetch = fetch;
-    for (const rule of this.rules) {
-      if (rule.options.stored !== true || rule.subscription.topicFilter === '') continue;
-      const receive = (publication: Publication): void => {
-        this.restoring = fetch.lost;
-        rule.receive(publication);
-        this.restoring = false;
-      };
-      fetch.openCount++;
-      client.unsubscribe(rule.subscription);
-      const stored = { receive, done: () => void fetch.openCount-- };
-      rule.subscription = { ...rule.subscription, retainHandling: 0, stored };
-      client.subscribe(rule.subscription);
-    }
+  /** Call on connect, and periodically while connected. */
+  sendValues(client: LocalClient): void {
+    const fetched = this.host.subscriptions.values;
+    this.values.send(this.rules, client, fetched);
+    if (fetched.isComplete && this.queue.length === 0) this.values.caughtUp();
   }
 
   // ---- into the queue
@@ -283,7 +282,9 @@ export class Forwards implements GuardUser, ReturnPath {
     const { topic, origin } = publication;
     if (this.firstMatch && this.shadowed(rule, topic)) return;
     const returns = origin.bridge === queue.name;
-    if (returns ? !this.restoring : this.options.loopGuard && this.trail.crossed(publication.properties, topic)) {
+    if (
+      returns ? !this.values.isGivingBack : this.options.loopGuard && this.trail.crossed(publication.properties, topic)
+    ) {
       if (!returns) this.circled(topic);
       this.drop(rule, 'loop', topic, origin);
       return;
@@ -296,10 +297,7 @@ export class Forwards implements GuardUser, ReturnPath {
     if (guard.holds(publication, rule.index)) return;
     rule.counters.matched.value++;
     const qos = rule.qos(publication.qos);
-    if (qos === 0 && host.direct?.passable === true && !this.withholds(topic)) {
-      this.pass(rule, publication);
-      return;
-    }
+    if (qos === 0 && host.direct?.passable === true && !this.withholds(topic) && this.pass(rule, publication)) return;
     const conflate = rule.options.conflate === true;
     if (qos === 1 && !conflate && host.direct?.ready === true && !this.withholds(topic)) {
       if (queue.durable) publication.stored = true;
@@ -308,6 +306,8 @@ export class Forwards implements GuardUser, ReturnPath {
       return;
     }
     const unwanted = this.unwanted(rule, publication, qos);
+    const comesLater = unwanted === null || (unwanted === 'away' && rule.options.stored === true);
+    if (publication.retain && rule.readTree !== null && comesLater) this.values.delayed(publication);
     if (unwanted !== null) {
       this.drop(rule, unwanted, topic, origin);
       return;
@@ -331,7 +331,7 @@ export class Forwards implements GuardUser, ReturnPath {
 
   /** Each step of QoS 2 is stored before it is taken, if the remote keeps the session. A batch always waits. */
   needsCommits(qos: Qos): boolean {
-    return qos === 2 && this.maxQos === 2 && (!this.options.cleanStart || this.host.direct === null);
+    return qos === 2 && this.maxQos === 2 && (!this.host.line.form.cleanStart || this.host.direct === null);
   }
 
   private toBacklog(rule: ForwardRule, message: Message, qos: Qos): boolean {
@@ -385,7 +385,8 @@ export class Forwards implements GuardUser, ReturnPath {
     return this.excludes(mapped) ? 'excluded' : null;
   }
 
-  private pass(rule: ForwardRule, publication: Publication): void {
+  /** Sends a message of QoS 0 past the queue, or drops it. Returns false if it has to wait after all. */
+  private pass(rule: ForwardRule, publication: Publication): boolean {
     const out = this.unqueued;
     out.topic = publication.topic;
     out.payload = publication.buffer;
@@ -397,14 +398,17 @@ export class Forwards implements GuardUser, ReturnPath {
     out.expiresAt = publication.expiresAt;
     const { direct, stamper } = this.host;
     if (stamper !== null) out.properties = withTime(out.properties, stamper.wallMs(publication.arrived));
-    const reason = this.apply(rule, out)?.reason ?? (direct?.pass(out) ? null : 'too-large');
+    const obstacle = this.apply(rule, out);
+    if (obstacle === null && direct?.awaitsFive(out) === true) return false;
+    const reason = obstacle?.reason ?? (direct?.pass(out) ? null : 'too-large');
     if (reason !== null) {
       this.drop(rule, reason, publication.topic, publication.origin);
-      return;
+      return true;
     }
     publication.trail?.note('sent');
     rule.counters.forwarded.value++;
     rule.counters.bytes.value += out.payloadEnd - out.payloadStart;
+    return true;
   }
 
   private drop({ counters }: Mapping, reason: DropReason, topic: string, origin: Origin): void {
@@ -438,6 +442,8 @@ export class Forwards implements GuardUser, ReturnPath {
 
   forwarded(entry: Entry, payloadBytes: number): void {
     const { counters } = this.mappingOf(entry);
+    const { message } = entry;
+    if (message.retain && entry.qos > 0) this.values.delivered(message.topic, message.payload);
     counters.forwarded.value++;
     counters.bytes.value += payloadBytes;
   }
@@ -502,7 +508,7 @@ export class Forwards implements GuardUser, ReturnPath {
     }
     out.properties = forResponder(out.properties, this.host.subscriptions);
     // A batch carries properties in every version.
-    const carriesMarks = (this.options.protoVer ?? 5) === 5 || this.host.direct === null;
+    const carriesMarks = this.host.line.link?.terms.carriesProperties === true || this.host.direct === null;
     if (this.options.loopGuard && carriesMarks) out.properties = this.trail.marked(out.properties, topic, out.topic);
     return null;
   }

@@ -26,7 +26,7 @@ import type { Message } from '../../../mqtt/message.ts';
 import type { Qos } from '../../../mqtt/packet.ts';
 import { PUBACK, PUBCOMP, PUBLISH, PUBREC, PUBREL } from '../../../mqtt/packet-type.ts';
 import type { Properties } from '../../../mqtt/property.ts';
-import { reasonText } from '../../../mqtt/reason.ts';
+import { reasonText, SESSION_TAKEN_OVER } from '../../../mqtt/reason.ts';
 import { Delivery } from '../../../queue/delivery.ts';
 import type { Entry, Envelope } from '../../../queue/queue.ts';
 import {
@@ -103,7 +103,10 @@ export class RemoteSender extends BridgeSender {
   inflight = 0;
   /** As in DispatchTarget: the remote's rights go by topic. */
   readonly refusesByTopic = true;
-  private hasBeenRefused = false;
+  /** As in SenderCounts. */
+  answerCount = 0;
+  /** As in the terms of the latest connection. */
+  private keepsSession = false;
   /** No further message is written while the connection has this much unsent output. */
   private writerBytes = WINDOW_BYTES;
   private held = false;
@@ -153,9 +156,9 @@ export class RemoteSender extends BridgeSender {
     return this.queue.depth - this.provisional.size;
   }
 
-  /** Whether 3.1.1 would hide refusals, or have a window for QoS 2 that is no larger. */
-  get needsFive(): boolean {
-    return this.hasBeenRefused || this.features.qos2 || this.unreleased > 0;
+  /** As in SenderCounts. */
+  get inWindow(): number {
+    return this.connection?.terms.drain ? this.unreleased : this.inflight;
   }
 
   override configure(options: MqttBridgeOptions): void {
@@ -177,22 +180,27 @@ export class RemoteSender extends BridgeSender {
   // ---- the connection
 
   attach(connection: RemoteConnection): void {
-    const { isResumed: resumed, reportsRefusals, mayDiscard } = connection.terms;
+    const { isResumed: resumed, reportsRefusals, mayDiscard, keepsSession, drain } = connection.terms;
+    this.keepsSession = keepsSession;
     this.connection = connection;
     this.held = false;
     this.queue.online = true;
     this.limitLine();
     this.staleIds.attach(resumed);
-    this.expectsQos2 = reportsRefusals || mayDiscard;
-    this.window.open(connection.receiveMaximum, connection.roundTripMs, mayDiscard);
-    if (!resumed) {
-      // The remote has lost its session, so these messages start again, and the store must know that too. If it still
-      // said "received" after a crash, we would send only PUBREL for a message that the remote does not have.
-      for (const entry of this.interrupted.values()) this.queue.mark(entry, 'queued', 0);
-      this.interrupted.clear();
-      this.inherited = false;
-    }
+    this.expectsQos2 = reportsRefusals || mayDiscard || drain !== null;
+    this.window.open(connection.receiveMaximum, connection.roundTripMs, mayDiscard, drain?.receiveMaximum);
+    if (!resumed) this.startOver();
     this.pump();
+  }
+
+  /**
+   * The remote may have lost what was in flight, so these messages start again, and the store must know that too. If it
+   * still said "received" after a crash, we would send only PUBREL for a message that the remote does not have.
+   */
+  private startOver(): void {
+    for (const entry of this.interrupted.values()) this.queue.mark(entry, 'queued', 0);
+    this.interrupted.clear();
+    this.inherited = false;
   }
 
   detach({ kind, reason, reasonCode }: ConnectionEnd, blameless: boolean): boolean {
@@ -203,12 +211,19 @@ export class RemoteSender extends BridgeSender {
     // it may have discarded those messages, and they are sent again.
     if (kind !== 'closed' || !doubtful) this.trust(0);
     const unanswered = [...this.exchanges.values()].filter(({ state }) => state === 'sent' || state === 'received');
+    this.marks.closed();
+    for (const exchange of unanswered) this.marks.failed(exchange, exchange.delivery.entry);
     const failure = FAILURES.get(reasonCode) ?? (kind === 'abandoned' ? 'silent' : 'closed');
     // A message is blamed for the end of the connection only if it was sent alone and is still unanswered.
     const blamed = blameless || alone === null || alone !== unanswered[0] ? null : alone;
     const advice = blamed !== null && kind === 'closed' && failure !== 'busy' ? this.adviceOn(blamed) : null;
     const involved = new Set(blameless ? [] : unanswered.map(({ delivery }) => delivery));
     dispatcher.lost(this.disconnect().filter((delivery) => !involved.has(delivery)));
+    if (reasonCode === SESSION_TAKEN_OVER) {
+      // The other client may use the same packet ids, or end the session. A repeat is better than a loss.
+      this.startOver();
+      this.staleIds.takenOver();
+    }
     if (failure === 'silent' && unanswered.length > 0) this.countTimeout(unanswered[0]);
     if (blamed === null) {
       // Report even a blameless end, from which the dispatcher learns that the line is unstable. The exception
@@ -270,7 +285,7 @@ export class RemoteSender extends BridgeSender {
   private interrupt(exchange: Exchange): void {
     const { delivery, dup, packetId } = exchange;
     this.end(exchange);
-    if (dup && !this.options.cleanStart) this.interrupted.set(packetId, delivery.entry);
+    if (dup && this.keepsSession) this.interrupted.set(packetId, delivery.entry);
     else this.forget(delivery.entry);
   }
 
@@ -294,10 +309,18 @@ export class RemoteSender extends BridgeSender {
     return this.open && (!window.paced || window.delayMs() === 0);
   }
 
+  /** Whether a shaped message has to wait for a connection with MQTT 5. */
+  awaitsFive(message: RemoteMessage): boolean {
+    return this.needs.see(message) && (this.connection?.terms.drain ?? null) !== null;
+  }
+
   /** Sends a QoS 0 message. Call it only while `passable`. Returns false if the message is too large for the remote. */
   pass(message: RemoteMessage): boolean {
-    const size = this.connection?.publish(message, 0, false) ?? 0;
-    if (size === 0) return false;
+    const { connection } = this;
+    this.marks.shape(message, false, false);
+    const size = connection?.publish(message, 0, false) ?? 0;
+    if (connection === null || size === 0) return false;
+    this.marks.sentUnanswered(connection);
     if (this.window.paced) this.window.spend(size);
     if (message.retain) this.retained.passedUnqueued(message.topic, this.retaining.get(message.topic)?.delivery.entry);
     this.events.sent(message);
@@ -319,14 +342,16 @@ export class RemoteSender extends BridgeSender {
     const packetId = this.freeId(1);
     const exchange = this.begin(this.dispatcher.pass(message, envelope, packetId), packetId);
     const obstacle = this.events.shape(exchange.delivery.entry, exchange);
-    if (obstacle === null) this.transmit(exchange);
-    else this.giveUp(exchange, obstacle);
+    if (obstacle !== null) this.giveUp(exchange, obstacle);
+    else if (this.awaitsFive(exchange)) this.pending.push(exchange);
+    else this.transmit(exchange);
   }
 
   // ---- from the dispatcher
 
   pump(): void {
     this.limit?.update();
+    this.marks.confirmed(this.connection?.confirmed ?? 0);
     this.flush();
     this.dispatcher.pump();
   }
@@ -486,7 +511,7 @@ export class RemoteSender extends BridgeSender {
       if (first.state === 'pending') {
         const qos = this.connection?.lower(first.qos) ?? 0;
         if (this.held || this.requests.isolating || first.commits > 0 || this.isPaced()) return;
-        if (!first.dup && this.awaitsRelease(qos)) return;
+        if (this.awaitsFive(first) || (!first.dup && this.awaitsRelease(qos))) return;
         if (qos > 0 && !(this.admits(qos) && this.fits(first))) return;
       }
       pending.shift();
@@ -498,6 +523,8 @@ export class RemoteSender extends BridgeSender {
     const { connection, window } = this;
     if (connection === null) return;
     if (exchange.retain && this.retained.isSuperseded(exchange.topic, exchange.delivery.entry)) exchange.retain = false;
+    const { history, losses } = exchange.delivery;
+    this.marks.shape(exchange, history.failure !== null, losses > 0);
     const size = connection.publish(exchange, exchange.packetId, exchange.dup);
     if (size === 0) {
       this.giveUp(exchange, TOO_LARGE);
@@ -508,6 +535,7 @@ export class RemoteSender extends BridgeSender {
     this.events.sent(exchange);
     const qos = connection.lower(exchange.qos);
     if (qos === 0) {
+      this.marks.sentUnanswered(connection);
       this.supersede(exchange);
       this.deliver(exchange, false);
       return;
@@ -527,7 +555,7 @@ export class RemoteSender extends BridgeSender {
    */
   private needsRelease(qos: Qos): boolean {
     if (!this.staleIds.isDue || qos === 0 || !this.usesRange(2) || this.queue.resending) return false;
-    return qos === 2 || sendsQos2(this.options);
+    return qos === 2 || (sendsQos2(this.options) && !this.staleIds.areUnlikely);
   }
 
   /** Whether a new message has to wait until stale ids are released. Begins with that if it is due. */
@@ -564,6 +592,7 @@ export class RemoteSender extends BridgeSender {
         this.connection?.acknowledge(PUBREL, packetId);
       return;
     }
+    this.answerCount++;
     if (exchange.state === 'received') {
       if (type === PUBREC) this.release(exchange);
       else this.complete(exchange, false);
@@ -579,6 +608,8 @@ export class RemoteSender extends BridgeSender {
     }
     this.supersede(exchange);
     this.features.accepted(exchange);
+    this.marks.accepted(exchange, exchange.delivery.entry);
+    if (this.connection?.terms.reportsRefusals === true) this.needs.accepted(exchange.topic);
     if (type === PUBACK) {
       const holdsQos2 = this.features.qos2 || this.unreleased > 0;
       this.complete(exchange, exchange.qos === 1 && holdsQos2 && this.window.doubtful(this.unreleased));
@@ -642,10 +673,11 @@ export class RemoteSender extends BridgeSender {
   /** A refusal ends the exchange [MQTT-4.4.0-2], so the next attempt is a new PUBLISH with a new packet id. */
   private refused(exchange: Exchange, reasonCode: number): void {
     const reason = `the remote broker refuses it${renamed(exchange)}: ${reasonText(reasonCode)}`;
-    this.hasBeenRefused = true;
     this.window.failed();
     this.end(exchange);
     this.forget(exchange.delivery.entry);
+    this.needs.refused(exchange.topic);
+    this.marks.failed(exchange, exchange.delivery.entry);
     this.dispatcher.failed(exchange.delivery, FAILURES.get(reasonCode) ?? 'failed', reason);
   }
 
@@ -718,7 +750,7 @@ export class RemoteSender extends BridgeSender {
 
   /** Whether a message gets an id of the range of stale-ids.ts. A remote without QoS 2 would close on their release. */
   private usesRange(qos: Qos): boolean {
-    if (qos < 2 || this.options.cleanStart || this.connection?.maximumQos !== 2) return false;
+    if (qos < 2 || !this.keepsSession || this.connection?.maximumQos !== 2) return false;
     return this.expectsQos2 || this.features.qos2;
   }
 
@@ -742,9 +774,11 @@ export class RemoteSender extends BridgeSender {
    */
   private record(exchange: Exchange, state: 'sent' | 'received'): void {
     const { entry } = exchange.delivery;
-    if (entry.qos === 0 || (this.options.cleanStart && entry.state === 'queued')) return;
+    if (entry.qos === 0 || (!this.keepsSession && entry.state === 'queued')) return;
     this.queue.mark(entry, state, exchange.packetId);
-    if (exchange.qos === 2) this.commit(exchange);
+    if (exchange.qos < 2) return;
+    this.staleIds.sendingQos2();
+    this.commit(exchange);
   }
 
   /**

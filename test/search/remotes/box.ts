@@ -1,0 +1,129 @@
+// A whole gateway with one bridge to the remote of remote.ts, and a device, on the fake clock.
+import { rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { LocalClient } from '../../../src/broker/broker.ts';
+import type { Gateway } from '../../../src/gateway/gateway.ts';
+import { FakeClock } from '../../harness/clock.ts';
+import { tempFolder } from '../../harness/folders.ts';
+import { type Build, loadBuild } from '../chains/build.ts';
+import { Disk } from '../model/disk.ts';
+import { type Make, ModelRemote, type Sent } from './remote.ts';
+
+const STEP_MS = 25;
+
+export interface BoxFile {
+  /** Of the bridge. */
+  readonly keys: string;
+  readonly stores: boolean;
+}
+
+export class Box {
+  readonly clock = new FakeClock();
+  readonly remote: ModelRemote;
+  /** What a subscriber of all topics gets from the bridge. */
+  readonly got: Sent[] = [];
+  readonly log: { id: string; fields?: object }[] = [];
+  declare gateway: Gateway;
+  declare private device: LocalClient;
+  private readonly folder = tempFolder();
+  private readonly disk = new Disk();
+  private readonly build: Build;
+
+  private constructor(make: Make, build: Build) {
+    this.remote = new ModelRemote(this.clock, make);
+    this.build = build;
+  }
+
+  /** Plays a story, which begins with start(). */
+  static async play<T>(make: Make, file: BoxFile, story: (box: Box) => Promise<T>, tree?: string): Promise<T> {
+    const box = new Box(make, await loadBuild(tree));
+    await box.remote.start();
+    const bridge = `server = "mqtt-tcp://127.0.0.1:${box.remote.port}"\n${file.keys}`;
+    const store = file.stores ? 'persistence.path = t.db' : '';
+    writeFileSync(
+      join(box.folder, 'c.conf'),
+      `listeners.tcp.bind = "127.0.0.1:0"\n${store}\nbridges.mqtt.up {\n${bridge}\n}`,
+    );
+    try {
+      return await story(box);
+    } finally {
+      await box.stop(0);
+      box.remote.stop();
+      box.disk.close();
+      rmSync(box.folder, { recursive: true });
+    }
+  }
+
+  async start(): Promise<void> {
+    const load = () => this.build.loadConfig({ file: join(this.folder, 'c.conf'), env: {}, cwd: this.folder });
+    const log = (_: string, id: string, fields?: object) => void this.log.push({ id, fields });
+    const gateway = this.build.createGateway(load(), { log, clock: this.clock, load, relog: () => {} });
+    this.gateway = gateway;
+    await this.disk.mount(() => gateway.start());
+    this.device = gateway.broker.attach({ clientId: 'd', username: null, kind: 'api', bridge: null, trusted: true });
+    const receive: Parameters<LocalClient['subscribe']>[0]['receiver']['receive'] = (one) => {
+      const unit = one.properties?.userProperties?.find(([name]) => name === 'unit')?.[1];
+      if (one.origin.kind === 'bridge')
+        this.got.push({ topic: one.topic, payload: text(one.payload()), qos: one.qos, unit });
+    };
+    this.device.subscribe({ topicFilter: '#', qos: 2, retainHandling: 2, receiver: { receive } });
+  }
+
+  async stop(deadlineMs = 5000): Promise<void> {
+    let isOver = false;
+    const stopped = this.gateway.stop(deadlineMs).finally(() => (isOver = true));
+    while (!isOver) await this.run(STEP_MS);
+    await stopped;
+  }
+
+  async restart(): Promise<void> {
+    await this.stop();
+    await this.start();
+  }
+
+  /** Makes the store one of a release that kept no notes on its remote. */
+  forgetNotes(): void {
+    const { tables } = this.gateway.broker;
+    for (const name of [...tables.all.keys()]) if (name.endsWith(':mqtt:up')) tables.clear(name);
+  }
+
+  publish({ topic, payload, qos, retain = false, unit }: Sent): void {
+    const bytes = Buffer.from(payload);
+    const properties = unit === undefined ? null : { userProperties: [['unit', unit] as [string, string]] };
+    const { kind } = this.device.publish(topic, bytes, 0, bytes.length, qos, retain, properties);
+    if (kind !== 'accepted') throw new Error(`the gateway has not accepted ${topic}: ${kind}`);
+  }
+
+  async run(ms: number): Promise<void> {
+    for (let left = ms; left > 0; left -= STEP_MS) {
+      await this.clock.advanceAsync(Math.min(STEP_MS, left));
+      for (let turn = 0; turn < 3; turn++) await new Promise(setImmediate);
+    }
+  }
+
+  /** Returns whether it came true in that time. */
+  async until(isTrue: () => boolean, mostMs: number): Promise<boolean> {
+    for (let ms = 0; ms < mostMs && !isTrue(); ms += 100) await this.run(100);
+    return isTrue();
+  }
+
+  get status(): ReturnType<Gateway['bridges']['list']>[number] {
+    return this.gateway.bridges.list()[0];
+  }
+
+  get isIdle(): boolean {
+    const { state, remote } = this.status;
+    return state === 'connected' && remote?.queued === 0;
+  }
+
+  /** The retained values here and at the remote, as "topic payload". */
+  get values(): { box: string[]; centre: string[] } {
+    const box = [...this.gateway.broker.retained('#')].map(({ topic, payload }) => `${topic} ${text(payload)}`);
+    const centre = [...this.remote.retained.values()].map(({ topic, payload }) => `${topic} ${payload}`);
+    return { box: box.sort(), centre: centre.sort() };
+  }
+}
+
+function text(bytes: Uint8Array): string {
+  return Buffer.from(bytes).toString();
+}

@@ -1,0 +1,37 @@
+// `make search NAME=remotes`: what an MQTT bridge delivers must depend on neither load (load.ts) nor the remote's make
+// (picky.ts).
+//   run.ts [--stories N] [--seed N] [--only load|picky] [--against COMMIT]...
+// --against also plays each picky remote with that release.
+import { parseArgs } from 'node:util';
+import { checkOut } from '../../upgrade/checkout.ts';
+import { judgeLoad } from './load.ts';
+import { judgePicky } from './picky.ts';
+
+const { values } = parseArgs({
+  options: {
+    stories: { type: 'string', default: '500' },
+    seed: { type: 'string', default: '1' },
+    only: { type: 'string' },
+    against: { type: 'string', multiple: true, default: [] },
+  },
+});
+const releases = await Promise.all(values.against.map((commit) => checkOut(commit)));
+let [breaches, drains] = [0, 0];
+const report = (breach: string | null): unknown => breach !== null && console.log(`${++breaches}. ${breach}`);
+for (let seed = Number(values.seed); seed < Number(values.seed) + Number(values.stories); seed++) {
+  if (values.only !== 'picky') {
+    const { breach, hasDrained } = await judgeLoad(seed);
+    drains += Number(hasDrained);
+    report(breach);
+  }
+  if (values.only !== 'load')
+    report(
+      await judgePicky(
+        seed,
+        releases.map(({ tree }) => tree),
+      ),
+    );
+}
+for (const release of releases) release.remove();
+console.log(`${values.stories} stories, ${drains} with a fast drain, ${breaches} breaches`);
+process.exit(breaches === 0 ? 0 : 1);
