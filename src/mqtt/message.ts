@@ -243,8 +243,13 @@ export class Publication {
   properties: Properties | null = null;
   /** Steady milliseconds, 0 = never. */
   expiresAt = 0;
-  /** When it reached the gateway. null = just now: the clock is read only for a receiver that needs the time. */
+  /**
+   * When it reached the gateway, or when the message did that it was made from. null = just now: the clock is read only
+   * for a receiver that needs the time. ownTime() in time-property.ts also heeds the time of an earlier gateway.
+   */
   arrived: ArrivalTime | null = null;
+  /** It has just come: `arrived` was not brought along, but set by stamp() for one of its receivers. */
+  isStamped = false;
   /** payload = buffer[payloadStart, payloadEnd). */
   buffer: Uint8Array = NOTHING;
   payloadStart = 0;
@@ -307,6 +312,7 @@ export class Publication {
     this.properties = null;
     this.expiresAt = 0;
     this.arrived = null;
+    this.isStamped = false;
     this.names = null;
     this.shared = null;
   }
@@ -383,6 +389,7 @@ export class Publication {
 
   /** Fixes the time of arrival, unless the message has one, so that all receivers get the same. */
   stamp(times: { now(): ArrivalTime }): ArrivalTime {
+    this.isStamped ||= this.arrived === null;
     this.arrived ??= times.now();
     if (this.kept !== null) this.kept.arrived = this.arrived;
     return this.arrived;

@@ -1,5 +1,6 @@
 // The User Property that says when a gateway took a message, for one that may arrive days later.
-import { LATEST_MS } from './arrival-time.ts';
+import { type ArrivalTime, givenTime, LATEST_MS } from './arrival-time.ts';
+import type { Message } from './message.ts';
 import type { Properties } from './property.ts';
 
 const TIME = 'tidegate-time';
@@ -16,4 +17,13 @@ export function timeIn(properties: Properties | null): number | null {
   const text = properties?.userProperties?.find(([name]) => name === TIME)?.[1];
   const timeMs = text !== undefined && /^\d{4}-\d\d-\d\dT/.test(text) ? Date.parse(text) : Number.NaN;
   return timeMs >= 0 && timeMs < LATEST_MS ? timeMs : null;
+}
+
+/**
+ * The one time of a message, which everything that is made from it keeps as its `arrived`: the time that an earlier
+ * gateway has added, or else its own. null if it has just come, and nobody has read the clock for it.
+ */
+export function ownTime({ properties, arrived }: Pick<Message, 'properties' | 'arrived'>): ArrivalTime | null {
+  const timeMs = timeIn(properties);
+  return timeMs === null ? arrived : givenTime(timeMs);
 }

@@ -7,10 +7,12 @@ import { textBytes } from '../../base/flow/ledger.ts';
 import { type Log, limitLog } from '../../base/log/log.ts';
 import type { Cell } from '../../base/metrics.ts';
 import type { LocalClient, LocalReceiver, LocalSubscription } from '../../broker/broker.ts';
+import type { ArrivalTime } from '../../mqtt/arrival-time.ts';
 import type { Publication } from '../../mqtt/message.ts';
 import { failureLabel } from '../../mqtt/outcome.ts';
 import type { Properties } from '../../mqtt/property.ts';
 import { capturesOf, fillTemplate, parseTemplate, wildcardCount } from '../../mqtt/template.ts';
+import { ownTime } from '../../mqtt/time-property.ts';
 import { matches } from '../../mqtt/topic.ts';
 import type { DriverSocket, ReplyHandler, RequestEnd } from '../../sp/sp.ts';
 import type { ReqBridgeOptions, RequestOptions, RuleView } from '../bridge.ts';
@@ -48,6 +50,8 @@ interface Request {
   /** Topic and properties of the reply. */
   readonly topic: string;
   readonly correlation: Properties | null;
+  /** The time of the request, which its reply keeps. */
+  readonly time: ArrivalTime | null;
   /** What it counts against send_buffer. */
   readonly bytes: number;
   /** How long it may wait for a peer. */
@@ -143,13 +147,14 @@ export class NngAsk {
     const { clientId } = publication.origin;
     const correlationData = publication.properties?.correlationData;
     const correlation = correlationData === undefined ? null : { correlationData };
-    if (outgoing.timed) publication.stamp(this.parts.times);
+    publication.stamp(this.parts.times);
+    const time = ownTime(publication);
     outgoing.make(publication);
     const body = joinFrame(outgoing.head, outgoing.bytes, outgoing.start, outgoing.end);
     const bytes = REQUEST_BYTES + body.length + textBytes(topic) + (correlationData?.length ?? 0);
     // A request must not start after its Message Expiry Interval.
     const leftMs = publication.expiresAt > 0 ? publication.expiresAt - this.parts.clock.steady() : rule.timeoutMs;
-    const request: Request = { rule, counters, topic, correlation, bytes, startWithinMs: leftMs };
+    const request: Request = { rule, counters, topic, correlation, time, bytes, startWithinMs: leftMs };
     const verdict = this.mayReplyOn(topic, rule, publication);
     if (verdict === true) this.send(request, body);
     else if (verdict === false) this.deny(request, clientId);
@@ -211,7 +216,8 @@ export class NngAsk {
     this.warn('warn', 'NNG-RESPONSE-TOPIC', { bridge: this.options.name, clientId, topic });
   }
 
-  private answer({ rule, counters, topic, correlation }: Request, bytes: Uint8Array, start: number, end: number): void {
+  private answer(request: Request, bytes: Uint8Array, start: number, end: number): void {
+    const { rule, counters, topic, correlation, time } = request;
     const { client } = this;
     if (client === null) {
       this.drop(counters, 'stopped', topic, '');
@@ -219,7 +225,7 @@ export class NngAsk {
     }
     this.open.value--;
     // The peer answers only once.
-    const outcome = client.publish(topic, bytes, start, end, rule.qos, false, correlation, 0, false, null, true);
+    const outcome = client.publish(topic, bytes, start, end, rule.qos, false, correlation, 0, false, time, true);
     if (outcome.kind !== 'accepted') {
       counters.drop(failureLabel(outcome));
       if (outcome.kind === 'later')

@@ -31,8 +31,8 @@ import { StormWatch } from './storm.ts';
 const NO_RULE = 0xfffe;
 const WARN_EVERY_MS = 1000;
 
-/** A `work` rule has a `note`, which goes into the labels of its entries. */
-type NotedRule = ForwardOptions & { readonly note?: readonly unknown[] };
+/** A `work` rule has a `note`, which goes into the labels of its entries, and may have a topic for its results. */
+type NotedRule = ForwardOptions & { readonly note?: readonly unknown[]; readonly resultTopic?: string };
 
 /** Where rules pass their messages. */
 export interface Forwarding extends Pick<QueueUser, 'promoted'> {
@@ -70,6 +70,8 @@ export class ForwardRule implements LocalReceiver, PriorityRule {
   private readonly bridge: string;
   /** Numbers its jobs. No serial is ever taken back, since a worker may have seen a job whose publisher is refused. */
   private readonly stamper: Stamper | null;
+  /** Whether its entries keep the time of their message, for the frame or for the result. */
+  private readonly isTimed: boolean;
 
   constructor(index: number, options: NotedRule, out: Forwarding, parts: BridgeParts, counters: RuleCounters) {
     this.index = index;
@@ -93,6 +95,7 @@ export class ForwardRule implements LocalReceiver, PriorityRule {
     };
     this.outgoing = new Outgoing(options, compat, parts, options.note !== undefined);
     this.stamper = this.outgoing.hasJobId ? new Stamper(parts.times, true) : null;
+    this.isTimed = this.outgoing.timed || (options.resultTopic ?? '') !== '';
     this.rate = (options.rateLimit ?? 0) > 0 ? new TokenBucket(options.rateLimit ?? 0, parts.clock.mono()) : null;
     this.bridge = `nng:${name}`;
     this.delimiter = DelimiterCheck.of(options, out.options, parts.log);
@@ -141,7 +144,7 @@ export class ForwardRule implements LocalReceiver, PriorityRule {
 
   /** Passes a message on, whatever its origin and rate. */
   forward(publication: Publication, qos: Qos): void {
-    if (this.outgoing.timed) this.stamp(publication, this.stamper?.nextSerial(this.priority));
+    if (this.isTimed) this.stamp(publication, this.stamper?.nextSerial(this.priority));
     this.out.forward(this, publication, qos);
   }
 

@@ -3,7 +3,7 @@ import type { Clock } from '../../base/clock.ts';
 import type { MessageTimes } from '../../broker/broker.ts';
 import type { Message } from '../../mqtt/message.ts';
 import type { MessageMetadata } from '../../mqtt/message-json.ts';
-import { timeIn } from '../../mqtt/time-property.ts';
+import { ownTime } from '../../mqtt/time-property.ts';
 
 export interface MetadataClocks {
   readonly clock: Pick<Clock, 'steady'>;
@@ -13,8 +13,9 @@ export interface MetadataClocks {
 type Described = Pick<Message, 'arrived' | 'properties' | 'expiresAt'>;
 
 /** When the message reached the first gateway on its way, by the wall clock; null if that is unknown. */
-export function timeOf({ arrived, properties }: Described, { times }: MetadataClocks): number | null {
-  return timeIn(properties) ?? (arrived === null ? null : times.wallMs(arrived));
+export function timeOf(message: Described, { times }: MetadataClocks): number | null {
+  const time = ownTime(message);
+  return time === null ? null : times.wallMs(time);
 }
 
 export function metadataOf(message: Described, clocks: MetadataClocks): MessageMetadata {

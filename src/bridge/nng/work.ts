@@ -3,7 +3,7 @@
 //   rules (forward.ts) -> queue -> dispatcher -> workers.ts -> reply -> result (results.ts)
 //
 // A job leaves its queue only when the broker has accepted its result. Both changes are committed together, so a crash
-// cannot remove the job and lose its result.
+// cannot remove the job and lose its result. The result has the time of the job's message, however long that waited.
 //
 // The broker may refuse a result, for example while the store is full. The reply is then kept in memory, and the next
 // attempt publishes it without asking a worker again. Otherwise every retry would run the job once more.
@@ -14,6 +14,7 @@ import type { LocalClient } from '../../broker/broker.ts';
 import { type Publication, UNHURRIED } from '../../mqtt/message.ts';
 import { failureText, type PublishOutcome, UNHEARD } from '../../mqtt/outcome.ts';
 import type { Qos } from '../../mqtt/packet.ts';
+import { ownTime } from '../../mqtt/time-property.ts';
 import type { Delivery, DispatchTarget } from '../../queue/delivery.ts';
 import { Dispatcher } from '../../queue/dispatcher.ts';
 import {
@@ -28,7 +29,7 @@ import {
 } from '../../queue/queue.ts';
 import type { DriverSocket, PipeView } from '../../sp/sp.ts';
 import type { ReqBridgeOptions, RuleView, Waiting } from '../bridge.ts';
-import { serialIn } from '../mqtt/stamps.ts';
+import { arrivalTimeIn, serialIn } from '../mqtt/stamps.ts';
 import { type Forwarding, type ForwardRule, ForwardRules } from './forward.ts';
 import { type BridgeParts, type PeerWatcher, queueName, type SpLink } from './link.ts';
 import { QueuedFrames } from './outgoing.ts';
@@ -359,7 +360,7 @@ export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarg
     this.parts.turn.leave();
   }
 
-  private publish({ message }: Entry, topic: string, rule: ResultRule, reply: Uint8Array): PublishOutcome {
+  private publish({ message, label }: Entry, topic: string, rule: ResultRule, reply: Uint8Array): PublishOutcome {
     const { client } = this;
     if (client === null) return UNHEARD;
     const { resultQos, resultRetain } = rule;
@@ -368,7 +369,9 @@ export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarg
     // Nobody waits for a result's commit, so it may be delayed and shared. Once half of MOST_HELD are unconfirmed, we
     // ask for commits at once, so that the workers do not have to stop.
     const delayMs = this.heldCount < MOST_HELD / 2 ? UNHURRIED : 0;
-    const outcome = client.publish(topic, reply, 0, reply.length, resultQos, resultRetain, properties, delayMs);
+    const time = ownTime({ properties: message.properties, arrived: arrivalTimeIn(label) });
+    const { length } = reply;
+    const outcome = client.publish(topic, reply, 0, length, resultQos, resultRetain, properties, delayMs, false, time);
     if (outcome.kind !== 'later' || outcome.reason !== 'store-full') {
       this.overdraftBytes = 0;
       return outcome;
@@ -377,10 +380,10 @@ export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarg
     // block the queue for ever. So a result may use the room that its job gives back, and a small overdraft. A store
     // that cannot write gives nothing back.
     const freedBytes = this.parts.journal?.writing === false ? 0 : message.topic.length + message.payloadBytes;
-    const overdraftBytes = this.overdraftBytes + topic.length + reply.length - freedBytes;
+    const overdraftBytes = this.overdraftBytes + topic.length + length - freedBytes;
     if (overdraftBytes > OVERDRAFT_BYTES) return outcome;
     this.overdraftBytes = overdraftBytes;
-    return client.publish(topic, reply, 0, reply.length, resultQos, resultRetain, properties, 0, true);
+    return client.publish(topic, reply, 0, length, resultQos, resultRetain, properties, 0, true, time);
   }
 }
 

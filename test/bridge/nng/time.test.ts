@@ -1,0 +1,72 @@
+// What a worker makes of a message keeps the time of that message. A whole gateway runs on the fake clock, and a push
+// bridge shows the time of each result.
+import { expect, onTestFinished, test } from 'vitest';
+import { dial } from '../../../src/library/nng/nng.ts';
+import type { Properties } from '../../../src/mqtt/property.ts';
+import { StallRig } from '../../gateway/stalls/cases.ts';
+import { until } from '../../harness/wait.ts';
+
+const WORK = 'work = [{ local_topic = reading, result_topic = result }]';
+const REQUESTS = 'requests = [{ local_topic = reading, response_topic = result, timeout = 1h, qos = 1 }]';
+const SHOW = `bridges.nng.push.show { enable = true, push_url = "ipc://{dir}/show"
+  forwards = [{ local_topic = result, remote_topic = "{time}", nng_delimiter = " " }] }`;
+
+function confOf(rules: string): string {
+  return `persistence { enable = true, path = "{dir}/t.db" }, ${SHOW}
+    bridges.nng.req.w { enable = true, req_url = "ipc://{dir}/w", ${rules} }`;
+}
+
+function publish({ site }: StallRig, text: string, properties: Properties | null = null): void {
+  const { broker, turn } = site.gateway;
+  const device = broker.attach({ clientId: 'd', username: null, kind: 'api', bridge: null, trusted: true });
+  turn.enter();
+  device.publish('reading', Buffer.from(text), 0, text.length, 1, false, properties);
+  turn.leave();
+}
+
+/** Starts a worker, and returns the first results, each behind its time. */
+async function results({ site, clock }: StallRig, count: number): Promise<string[]> {
+  const [worker, viewer] = [
+    await dial('rep0', `ipc://${site.folder}/w`),
+    await dial('pull0', `ipc://${site.folder}/show`),
+  ];
+  onTestFinished(async () => void (await Promise.all([worker.close(), viewer.close()])));
+  void worker.serve((frame) => `${frame}`.toUpperCase());
+  const got: string[] = [];
+  void (async () => {
+    for await (const frame of viewer) got.push(`${frame}`);
+  })();
+  await until(() => {
+    clock.advance(10);
+    return got.length >= count;
+  });
+  return got;
+}
+
+test.for([
+  ['a job', WORK, false],
+  ['a job that has waited through a restart', WORK, true],
+  ['a request', REQUESTS, false],
+] as const)('the result of %s has the time of its reading', async ([, rules, restarts]) => {
+  const rig = new StallRig();
+  await rig.start(confOf(rules));
+  const wanted: string[] = [];
+  for (const text of ['a', 'b', 'c']) {
+    wanted.push(`${rig.clock.now()} ${text.toUpperCase()}`);
+    publish(rig, text);
+    await rig.pass(5);
+  }
+  if (restarts) {
+    await rig.site.stop();
+    await rig.site.start(rig.withBase(confOf(rules)));
+  }
+  await rig.pass(60);
+  expect(await results(rig, 3)).toEqual(wanted);
+});
+
+test.for([WORK, REQUESTS])('with %s, the time of an earlier gateway counts', async (rules) => {
+  const rig = new StallRig();
+  await rig.start(confOf(rules));
+  publish(rig, 'a', { userProperties: [['tidegate-time', '2024-05-06T07:08:09.010Z']] });
+  expect(await results(rig, 1)).toEqual([`${Date.parse('2024-05-06T07:08:09.010Z')} A`]);
+});
