@@ -36,6 +36,8 @@ export interface DispatchTarget {
   keyOf?(entry: Entry): string | null;
   /** A message keeps its key while it is deferred, so that not even a probe overtakes it. */
   readonly strictOrder?: boolean;
+  /** After the answer `busy`, no later message with the key is sent first (retry/places.ts). */
+  readonly keepsOrderWhenBusy?: boolean;
   /** The receiver rejects whole topics, so a message on another topic should not wait behind those that it rejects. */
   readonly refusesByTopic?: boolean;
   /** For a sender of batches: whether the entry fits into a batch that has not left yet. */
@@ -101,6 +103,8 @@ export class Delivery {
   together = Number.POSITIVE_INFINITY;
   /** Failures that it has shared with other messages. */
   losses = 0;
+  /** Whether the later messages with its key wait for it, and why; see retry/places.ts. */
+  place: 'none' | 'reserved' | 'refused' | 'set aside' = 'none';
 
   constructor(entry: Entry, key: string | null) {
     this.entry = entry;

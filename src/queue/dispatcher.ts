@@ -39,6 +39,7 @@
 //   - While the receiver is known to refuse some messages and to take others, such a refusal does not open the
 //     breaker. Retries then spend from a budget, which deliveries and time refill. Without budget, new messages go.
 //   - A busy receiver sets the rate (retry/pacer.ts). One that is busy or unreachable never causes a dead letter.
+//     A target may also ask that the messages of one key stay in order meanwhile (retry/places.ts).
 //
 // FailureHints in delivery.ts has the cases in which a sender knows better, and a message needs no witness or no
 // strike. Source: docs/concepts/queues.md.
@@ -103,7 +104,7 @@ export class Dispatcher implements QueueConsumer {
     this.queue = queue;
     this.target = target;
     this.clock = clock;
-    this.deliveries = new DeliveryTracker(queue, target, (delivery) => this.breaker?.forget(delivery));
+    this.deliveries = new DeliveryTracker(queue, target, clock, (delivery) => this.breaker?.forget(delivery));
     this.evidence = new Evidence(clock, target);
     this.budget = new TokenBucket(1, clock.mono(), RETRY_BUDGET);
     this.wakeUp = new WakeUp(clock, () => this.pump());
@@ -213,6 +214,9 @@ export class Dispatcher implements QueueConsumer {
     const repeated = evidence.isCondemned(delivery.history);
     const hadStrike = delivery.history.strikes > 0;
     const earlier = delivery.history.failure ?? failure;
+    if (failure === 'busy' && this.deliveries.keepsOrderWhenBusy)
+      this.deliveries.places.refused(delivery, evidence.deliveredStep > delivery.history.step);
+    else this.deliveries.places.remove(delivery);
     evidence.failed(delivery, failure, reason, explained);
     const { strikes, busyAnswers } = delivery.history;
     const usedUp = failure !== 'busy' && evidence.isUsedUp(delivery.history);
@@ -363,8 +367,14 @@ export class Dispatcher implements QueueConsumer {
   }
 
   /** Defers the entry at the cursor without an attempt. */
-  private skip(untried: Entry): true {
-    this.deliveries.defer(this.deliveries.take(untried), false);
+  private skip(untried: Entry): boolean {
+    const { deliveries, target } = this;
+    if (deliveries.waitForPlace(untried)) return true;
+    const key = deliveries.keepsOrderWhenBusy ? (target.keyOf?.(untried) ?? null) : null;
+    if (key !== null && deliveries.keys.blocks(key, untried, 0)) return deliveries.waitForKey(untried, key);
+    const delivery = deliveries.take(untried);
+    if (key !== null) deliveries.places.reserve(delivery);
+    deliveries.defer(delivery, false);
     return true;
   }
 
@@ -454,6 +464,7 @@ export class Dispatcher implements QueueConsumer {
   /** Sends the entry at the cursor or a deferred one, as a probe if there is a breaker. */
   private send(entry: Entry, breaker: Breaker | null = null): boolean {
     const { target, pacer, deliveries } = this;
+    if (deliveries.waitForPlace(entry)) return true;
     const known = deliveries.find(entry);
     const sweeping = breaker !== null && breaker.width > 1;
     // A probe goes alone, so that the answer is about this message. The exception is a sweep (see Breaker.width), whose
@@ -488,6 +499,7 @@ export class Dispatcher implements QueueConsumer {
   private passed(delivery: Delivery): void {
     const recovered = delivery.history.failure !== null;
     const anyFailed = this.deliveries.anyDeferred || (this.breaker?.retrying ?? delivery) !== delivery;
+    this.deliveries.places.passed(delivery);
     if (this.pacer.active) this.pace([delivery], null);
     if (this.breaker !== null && this.clock.mono() >= this.breaker.notBeforeMs) this.closeBreaker();
     this.evidence.delivered(delivery, anyFailed);

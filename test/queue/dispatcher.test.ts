@@ -15,7 +15,7 @@ const problem = ({ queue }: World): string | null => queue.consumer?.problem ?? 
 /** How each kind of receiver says no. */
 const REFUSALS: readonly (readonly [ReceiverKind, Behaviour['fault'], number])[] = [
   ...[0x80, 0x87, 0x90, 0x95, 0x99].map((code) => ['mqtt', 'refuses', code] as const),
-  ...[302, 400, 403, 404, 413, 500, 502].map((code) => ['webhook', 'refuses', code] as const),
+  ...[302, 400, 403, 404, 413, 500, 501].map((code) => ['webhook', 'refuses', code] as const),
   ...KINDS.map((kind) => [kind, 'closes', 0] as const),
   ['work', 'refuses', 0],
 ];

@@ -15,6 +15,8 @@ import { batchBody } from './body.ts';
 const REASON_CHARACTERS = 200;
 /** Too Many Requests and Service Unavailable. */
 const BUSY: readonly (number | null)[] = [429, 503];
+/** Bad Gateway and Gateway Timeout, with which a proxy answers while the service behind it is away. */
+const AWAY: readonly (number | null)[] = [502, 504];
 
 export interface SenderSettings {
   readonly poolSize: number;
@@ -45,6 +47,7 @@ interface Batch {
 export class WebhookSender extends SinkSender {
   /** A service that hangs for a moment is common, and one failure more keeps the order through that. */
   readonly attempts = 3;
+  readonly keepsOrderWhenBusy = true;
   private readonly settings: SenderSettings;
   private readonly parts: SenderParts;
   private batch: Batch | null = null;
@@ -151,17 +154,22 @@ export class WebhookSender extends SinkSender {
     this.isOverdue = true;
     const askedMs = retryAfterMs(result, clock.now());
     // A timer may fire a moment early.
-    const failure = failureOf(result, clock.mono() - beganMs >= 0.9 * this.settings.cancelTimeoutMs);
+    const isLate = clock.mono() - beganMs >= 0.9 * this.settings.cancelTimeoutMs;
+    const failure = failureOf(result, isLate, deliveries[0].place === 'set aside');
     const reason = reasonOf(result);
     if (failure === null || askedMs > 0) dispatcher.unavailable(deliveries, reason, askedMs);
     else dispatcher.batchFailed(deliveries, failure, reason);
   }
 }
 
-/** What a result other than 2xx may say of the event; null if the service has not seen it. */
-function failureOf(result: HttpResult, late: boolean): DeliveryFailure | null {
+/**
+ * What a result other than 2xx may say of the event; null if the service has not seen it.
+ * @param isSetAside the event has drawn such answers for long, while the service took others
+ */
+function failureOf(result: HttpResult, late: boolean, isSetAside: boolean): DeliveryFailure | null {
   if (result.status === null) return result.failure !== 'cut' ? null : late ? 'silent' : 'failed';
   if (BUSY.includes(result.status) || result.headers['retry-after'] !== undefined) return 'busy';
+  if (AWAY.includes(result.status) && !isSetAside) return 'busy';
   return verdictOf(result) === 'refused' ? 'rejected' : 'failed';
 }
 

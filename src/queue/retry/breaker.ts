@@ -114,6 +114,10 @@ export class Breaker {
     return sweeps && !deliveries.strict ? 1 + Math.floor(queue.inLine / 100) : 1;
   }
 
+  private get keepsPlaces(): boolean {
+    return this.cause?.failure === 'busy' && this.parts.deliveries.keepsOrderWhenBusy;
+  }
+
   isProbe(delivery: Delivery): boolean {
     return this.inFlight.has(delivery);
   }
@@ -295,12 +299,12 @@ export class Breaker {
 
   /**
    * Fetches a message of a kind that has not failed. Also fetches the newest message if there is no such kind, or if
-   * the rounds are too small to get far into the queue. In strict order, only the first message of a key may be a
-   * scout.
+   * the rounds are too small to get far into the queue. Where the order of a key is kept, only its first message may
+   * be a scout.
    */
   private async findScouts(): Promise<void> {
     const { queue, deliveries, evidence } = this.parts;
-    if (deliveries.strict) await this.search((entry) => deliveries.isFirstOfKey(entry), this.searched);
+    if (deliveries.strict || this.keepsPlaces) await this.search((one) => deliveries.isFirstOfKey(one), this.searched);
     else {
       deliveries.lineUpAll('behind');
       await this.search((entry) => evidence.failuresLike(entry) === 0, this.searched);
@@ -317,6 +321,7 @@ export class Breaker {
     const wanted = (entry: Entry): boolean | null => (this.parts.isCurrent(this) ? fits(entry) : null);
     return queue.takeFirst(wanted, from, (entry) => {
       const delivery = deliveries.of(entry);
+      if (this.keepsPlaces) deliveries.places.reserve(delivery);
       deliveries.defer(delivery, true);
       if (delivery.state === 'deferred') this.scouts.add(delivery);
     });

@@ -4,10 +4,12 @@
 //
 // A message that is deferred, or waits behind its key, is *parked*: the queue counts it as waiting, but the cursor has
 // passed it.
+import type { Clock } from '../../base/clock.ts';
 import { Delivery, type DispatchTarget } from '../delivery.ts';
 import type { Entry, Queue } from '../queue.ts';
 import { type DeferredItem, DeferredQueue, lastOf } from './deferred.ts';
 import { KeyOrder } from './key-order.ts';
+import { Places } from './places.ts';
 
 /** Once the deferred messages take this much memory, further ones are shelved in the store. */
 const DEFERRED_BYTES = 1024 * 1024;
@@ -20,6 +22,7 @@ const PARKED = { count: 32, bytes: 16 * 1024 * 1024, runBytes: 160 } as const;
 export class DeliveryTracker {
   readonly deferred: DeferredQueue;
   readonly keys = new KeyOrder();
+  readonly places: Places;
   private readonly queue: Queue;
   private readonly target: DispatchTarget;
   private readonly moved: (delivery: Delivery) => void;
@@ -29,10 +32,11 @@ export class DeliveryTracker {
   private behindCount = 0;
 
   /** @param moved called whenever a delivery changes its state */
-  constructor(queue: Queue, target: DispatchTarget, moved: (delivery: Delivery) => void) {
+  constructor(queue: Queue, target: DispatchTarget, clock: Clock, moved: (delivery: Delivery) => void) {
     this.queue = queue;
     this.target = target;
     this.moved = moved;
+    this.places = new Places(clock);
     this.deferred = new DeferredQueue(queue, (entry, history) => {
       const delivery = this.of(entry);
       delivery.history = history;
@@ -42,6 +46,10 @@ export class DeliveryTracker {
 
   get strict(): boolean {
     return this.target.strictOrder === true;
+  }
+
+  get keepsOrderWhenBusy(): boolean {
+    return this.target.keepsOrderWhenBusy === true;
   }
 
   get anyDeferred(): boolean {
@@ -103,7 +111,8 @@ export class DeliveryTracker {
 
   /** Whether no message holds the key of this entry or waits for it, so that sending the entry would overtake none. */
   isFirstOfKey(entry: Entry): boolean {
-    return !this.keys.has(this.target.keyOf?.(entry) ?? '');
+    const key = this.target.keyOf?.(entry) ?? '';
+    return !this.keys.has(key) && !this.places.has(key);
   }
 
   /** Takes the entry at the cursor, or a parked one. */
@@ -132,6 +141,18 @@ export class DeliveryTracker {
   }
 
   /**
+   * Makes the entry at the cursor, or a deferred one, wait if an earlier message with its key keeps its place. Returns
+   * whether it does.
+   */
+  waitForPlace(entry: Entry): boolean {
+    const key = this.keepsOrderWhenBusy ? (this.target.keyOf?.(entry) ?? null) : null;
+    if (key === null || !this.places.blocks(key, entry)) return false;
+    this.keys.wait(key, this.setState(this.take(entry), 'behind'));
+    this.queue.park(entry);
+    return true;
+  }
+
+  /**
    * Parks a taken message in the deferred queue, and shelves it if memory is short. In strict order it keeps its key,
    * so that nothing overtakes it. Otherwise the next message with that key may go, and can become its witness.
    * @param needed it is likely to be a probe soon, so more memory may be used to keep it at hand
@@ -139,7 +160,7 @@ export class DeliveryTracker {
   defer(delivery: Delivery, needed: boolean): void {
     const { entry, key } = delivery;
     const fits = this.bytes.deferred < (needed ? PARKED.bytes / 2 : DEFERRED_BYTES);
-    const shelve = !fits && entry.stored && entry.state === 'queued' && !this.strict;
+    const shelve = !fits && entry.stored && entry.state === 'queued' && !this.strict && delivery.place === 'none';
     this.queue.park(entry);
     this.setState(delivery, shelve ? 'queued' : 'deferred');
     this.deferred.add(delivery, shelve);
@@ -166,6 +187,7 @@ export class DeliveryTracker {
   /** The message has left the queue. */
   remove(delivery: Delivery): void {
     this.byEntry.delete(delivery.entry);
+    this.places.remove(delivery);
     this.releaseKey(this.setState(delivery, 'queued'));
   }
 

@@ -124,8 +124,7 @@ async function webhook(got: Got): Promise<FarEnd> {
   const server = createHttpServer(async (request, response) => {
     const body = await text(request).catch(() => null);
     if (isThere && body !== null) got(JSON.parse(body).payload);
-    // Retry-After says that the service is away. A bare 503 may be about one event, which another may then overtake.
-    response.writeHead(isThere ? 200 : 503, isThere ? {} : { 'retry-after': '1' }).end();
+    response.writeHead(isThere ? 200 : 503).end();
   });
   const port = await portOf(server);
   return {

@@ -1,0 +1,85 @@
+// Keeps the order of a key through the answer "busy", for a target with `keepsOrderWhenBusy`. Such an answer says
+// nothing against the message, so the message keeps its *place*: no later one with its key is sent, not even as a probe.
+//
+// But one message may draw that answer for ever, and would block its key. So after ten minutes, the places of a key
+// *lapse*, and its next message is tried. If that one gets the answer too, the receiver is at fault, and the ten minutes
+// begin again. If a message passes instead, those with a lapsed place are *set aside*, and have none from then on.
+import type { Clock } from '../../base/clock.ts';
+import type { Delivery } from '../delivery.ts';
+import { insertSorted, precedes, type QueuePosition, removeFrom } from '../sorted.ts';
+
+const KEPT_MS = 600_000;
+
+interface KeyPlaces {
+  /** In the order of the queue. */
+  readonly deliveries: Delivery[];
+  lapsesMs: number;
+}
+
+export class Places {
+  private readonly clock: Clock;
+  private readonly byKey = new Map<string, KeyPlaces>();
+
+  constructor(clock: Clock) {
+    this.clock = clock;
+  }
+
+  has(key: string): boolean {
+    return this.byKey.has(key);
+  }
+
+  /** Whether an earlier message with this key keeps its place. */
+  blocks(key: string, message: QueuePosition): boolean {
+    return this.byKey.get(key)?.deliveries.some((one) => precedes(one, message) && !this.hasLapsed(one)) === true;
+  }
+
+  /** Gives a place to a message that has left the line without an attempt. */
+  reserve(delivery: Delivery): void {
+    if (delivery.place === 'none') this.add(delivery, 'reserved');
+  }
+
+  /**
+   * The receiver has answered this message with "busy".
+   * @param isAlone it has taken another one since the attempt before
+   */
+  refused(delivery: Delivery, isAlone: boolean): void {
+    if (isAlone && this.hasLapsed(delivery)) this.setAside(delivery);
+    if (delivery.place === 'none' || delivery.place === 'reserved')
+      this.add(delivery, 'refused').lapsesMs = this.clock.mono() + KEPT_MS;
+  }
+
+  /** The receiver has taken this message. */
+  passed(delivery: Delivery): void {
+    if (this.byKey.size === 0) return;
+    const overtaken = this.byKey.get(delivery.key ?? '')?.deliveries.filter((one) => precedes(one, delivery));
+    for (const one of overtaken ?? []) this.setAside(one);
+  }
+
+  /** The message has left the queue, or has failed in another way. */
+  remove(delivery: Delivery): void {
+    if (delivery.place === 'none' || delivery.place === 'set aside') return;
+    const key = delivery.key ?? '';
+    const { deliveries = [] } = this.byKey.get(key) ?? {};
+    delivery.place = 'none';
+    removeFrom(deliveries, delivery);
+    if (deliveries.length === 0) this.byKey.delete(key);
+  }
+
+  private add(delivery: Delivery, place: 'reserved' | 'refused'): KeyPlaces {
+    const key = delivery.key ?? '';
+    const places = this.byKey.get(key) ?? { deliveries: [], lapsesMs: 0 };
+    this.byKey.set(key, places);
+    if (delivery.place === 'none') insertSorted(places.deliveries, delivery);
+    delivery.place = place;
+    return places;
+  }
+
+  private hasLapsed({ place, key }: Delivery): boolean {
+    return place === 'refused' && this.clock.mono() >= (this.byKey.get(key ?? '')?.lapsesMs ?? 0);
+  }
+
+  private setAside(delivery: Delivery): void {
+    this.remove(delivery);
+    delivery.place = 'set aside';
+  }
+}
