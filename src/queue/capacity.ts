@@ -1,31 +1,25 @@
-// How much a queue may hold, and what gives way when it is full: the new message, the oldest, or its publisher's time.
-//
-// Three bounds apply, and the first that is reached counts:
-//   limits  The count and the size that the user has configured. Without them, headroom.ts says how much fits.
-//   share   All queues use one store, so each may take only a part of it, its *share*. That is a multiple of the room
-//           that is still free, so it shrinks as the store fills. One dead receiver can never take all of the store.
-//   pool    The sessions of absent clients also have one share together. Each of them may be small, but thousands of
-//           abandoned ones would otherwise fill the store.
-// Source: docs/concepts/queues.md.
+// What gives way when a queue is full: the new message, the oldest, or its publisher's time. room.ts says whether it
+// is full, from the figures that are gathered here. Source: docs/concepts/queues.md.
 import { Fifo } from '../base/collections/fifo.ts';
 import type { Hold } from '../mqtt/message.ts';
+import type { QueueStore } from '../store/store.ts';
 import type { QueueContents } from './contents.ts';
-import { Headroom } from './headroom.ts';
 import type { Lane } from './lane.ts';
 import type { Entry, QueueBound, QueueLimits } from './queue.ts';
+import {
+  givesWay,
+  heldBytes,
+  leftAssured,
+  leftInPool,
+  leftInShare,
+  leftInSpareShare,
+  type Room,
+  type RoomFigures,
+  roomOf,
+  type SpareMemory,
+  shareOf,
+} from './room.ts';
 
-/** A queue may be this many times as large as the free room in the store. So a single queue takes at most 7/8 of it. */
-const SHARE = 7;
-/**
- * Shares shrink faster once the free room comes near this size. A queue that drops messages frees room only a block at
- * a time, and only after a commit. Without a reserve, the store would be full before that has happened.
- */
-const RESERVE_BYTES = 256 * 1024;
-/**
- * Even when the pool is used up, a session may keep messages up to this part of the free room. That is enough for a
- * short absence, so a client that reconnects does not pay for the abandoned sessions.
- */
-const POOLED_PART = 1 / 256;
 /** An allowance for the entries that a message's other receivers have in the store. See admits(). */
 const COPIES_BYTES = 4096;
 /**
@@ -43,12 +37,7 @@ const PASS_THROUGH_BYTES = 8 * 1024 * 1024;
 /** The memory that such a message takes beyond its own size, for its entry and its waiting acknowledgement. */
 const PASS_THROUGH_ENTRY_BYTES = 512;
 
-/** The size that a queue may have while the store has this much free room. */
-function shareOf(freeBytes: number): number {
-  return Math.max(SHARE * (freeBytes - RESERVE_BYTES), freeBytes / 2);
-}
-
-export class QueueCapacity {
+export class QueueCapacity implements RoomFigures {
   limits: QueueLimits;
   /**
    * A message that is larger than the whole byte limit could never be queued. So an empty queue takes one such message,
@@ -57,8 +46,12 @@ export class QueueCapacity {
   oversized: { readonly lane: Lane; readonly sequence: number; readonly size: number } | null = null;
   /** While old entries are being dropped to make room, the size to get down to. Otherwise -1. */
   evictTo = -1;
-  /** Made when the queue first outgrows its assured room. */
-  headroom: Headroom | null = null;
+  /** Whether the queue has ever outgrown its assured room. */
+  hasOutgrown = false;
+  /** The queue's count of deliveries when it last grew beyond that room; -1 if its receiver has connected since. */
+  private delivered = -1;
+  /** heldBytes() when that count was first seen. */
+  private heldThen = 0;
   /** The highest priority whose entries may be dropped for that. */
   private evictUpTo = 0;
   /**
@@ -80,7 +73,25 @@ export class QueueCapacity {
 
   /** A message of this size is about to be added, or turned away. */
   noteDemand(size: number): void {
-    if (this.outgrows(size) !== null) (this.headroom ??= new Headroom(this.queue)).noteGrowth();
+    const { queue } = this;
+    if (queue.isClaimant) queue.parts.spare.claim(queue);
+    else this.noteHolding(size);
+    if (!this.outgrows(size)) return;
+    this.hasOutgrown = true;
+    if (queue.totals.delivered === this.delivered) return;
+    this.delivered = queue.totals.delivered;
+    this.heldThen = heldBytes(this);
+  }
+
+  /** Lists the queue in spare.ts if, with `size` more, it has room that it may have to give back. */
+  noteHolding(size: number): void {
+    const { queue } = this;
+    if (queue.store !== null && (queue.setup.dead === true || this.outgrows(size))) queue.parts.spare.add(queue);
+  }
+
+  /** The receiver has connected or left, and has had no chance to acknowledge since. */
+  renew(): void {
+    this.delivered = -1;
   }
 
   block(hold: Hold): void {
@@ -102,7 +113,7 @@ export class QueueCapacity {
   /** At its own limit, `drop_newest` does not store the message, so a refusal would save nothing. */
   private get dropsAnyway(): boolean {
     if (this.limits.overflow !== 'drop_newest') return false;
-    if (this.outgrows(this.usedBytes / this.usedCount) !== null) return true;
+    if (this.outgrows(this.averageSize)) return true;
     if (this.queue.consumer?.makesRoom?.() === true) return false;
     return this.fullBy === 'count' || this.fullBy === 'size';
   }
@@ -114,61 +125,42 @@ export class QueueCapacity {
    */
   admits(messageBytes: number): boolean {
     if (this.accepting) return true;
-    const { store, deadLetters } = this.queue;
-    if (store?.accepting !== true) return false;
-    return this.laneBytes <= shareOf(store.freeBytes + (deadLetters?.bytes ?? 0) + 2 * messageBytes + COPIES_BYTES);
+    return this.store?.accepting === true && leftInShare(this, 2 * messageBytes + COPIES_BYTES) >= 0;
   }
 
   get blocking(): boolean {
     return this.blocked !== null && this.blocked.length > 0;
   }
 
-  /** How many bytes can be added before a limit or the share is reached. Each added byte also shrinks the share. */
-  get roomBytes(): number {
-    const { maxCount, assured } = this.limits;
-    const shared = (this.share - this.laneBytes) / (SHARE + 1);
-    const spare =
-      assured === undefined ? Infinity : Math.max(this.roomWithin(assured.count, assured.bytes), this.headroomBytes);
-    return Math.max(0, Math.min(this.roomWithin(maxCount || Infinity, this.maxBytes), spare, shared));
+  /** The room for messages like those that the queue has. */
+  private get room(): Room {
+    return roomOf(this, this.averageSize);
   }
 
-  private roomWithin(count: number, bytes: number): number {
-    const { usedCount, usedBytes } = this;
-    return Math.min(bytes - usedBytes, usedCount > 0 ? ((count - usedCount) * usedBytes) / usedCount : Infinity);
-  }
-
-  /** The part of its assured room that one more message of this size would exceed; null if none. */
-  private outgrows(size: number): 'count' | 'size' | null {
-    const { assured } = this.limits;
-    if (assured === undefined || this.queue.depth === 0) return null;
+  private get averageSize(): number {
     const { usedCount } = this;
-    if (usedCount >= assured.count) return 'count';
-    return usedCount > 0 && this.usedBytes + size > assured.bytes ? 'size' : null;
+    return usedCount === 0 ? 1 : this.usedBytes / usedCount;
   }
 
-  private get headroomBytes(): number {
-    return (this.headroom ?? new Headroom(this.queue)).bytesLeft;
+  get roomBytes(): number {
+    return this.room.bytes;
   }
 
-  /** Whether a message of this size fits neither the assured room nor the headroom. */
-  lacksHeadroom(size: number): boolean {
-    return this.outgrows(size) !== null && this.headroomBytes < size;
+  /** Whether one more message of this size would exceed the assured room. */
+  private outgrows(size: number): boolean {
+    return leftAssured(this, size) < size;
   }
 
-  /** Which bound leaves no room for a message of average size; null if there is room. */
+  /** The key that leaves no room for a message of average size; null if there is room. */
   get fullBy(): QueueBound | null {
-    const { usedCount, usedBytes, limits } = this;
-    if (usedCount === 0) return null;
-    const average = usedBytes / usedCount;
-    if (this.exceedsPool(average)) return 'share';
-    if (limits.maxCount > 0 && usedCount >= limits.maxCount) return 'count';
-    if (usedBytes + average > this.maxBytes) return 'size';
-    if (this.lacksHeadroom(average)) {
-      // A receiver that is gone or hangs harms only itself. One that works and has used its share needs a larger store.
-      const isAtShare = this.queue.online && (this.headroom?.inShare ?? Infinity) < average;
-      return isAtShare ? 'share' : this.outgrows(average);
-    }
-    return this.laneBytes + average > this.share && !this.queue.diskFails ? 'share' : null;
+    if (this.usedCount === 0) return null;
+    const { averageSize, limits } = this;
+    const { bytes, bound } = this.room;
+    if (bytes >= averageSize || (bound === 'share' && this.diskFails)) return null;
+    if (bound !== 'spare') return bound === 'pool' ? 'share' : bound;
+    // A receiver that is gone or hangs harms only itself. One that works and has used its share needs a larger store.
+    if (this.online && leftInSpareShare(this) < averageSize) return 'share';
+    return this.usedCount >= (limits.assured?.count ?? 0) ? 'count' : 'size';
   }
 
   releasePublishers(): void {
@@ -177,8 +169,52 @@ export class QueueCapacity {
     for (const hold of blocked ?? []) hold.done();
   }
 
-  /** The limit on the size. A queue in memory has one unless its headroom stops its growth. */
-  private get maxBytes(): number {
+  // ---- the figures for room.ts
+
+  get store(): QueueStore | null {
+    return this.queue.store;
+  }
+
+  get online(): boolean {
+    return this.queue.online;
+  }
+
+  get diskFails(): boolean {
+    return this.queue.diskFails;
+  }
+
+  get depthBytes(): number {
+    return this.queue.depthBytes;
+  }
+
+  get sessionBytes(): number {
+    return this.queue.parts.stored.sessions.bytes;
+  }
+
+  get absentSessionBytes(): number {
+    return this.queue.parts.stored.sessions.absentBytes;
+  }
+
+  get namedBytes(): number {
+    return this.queue.parts.stored.named.bytes;
+  }
+
+  get memory(): SpareMemory {
+    return this.queue.parts.spareMemory;
+  }
+
+  /** The queue's own dead letters, and the spare room of others. */
+  get yieldingBytes(): number {
+    const { deadLetters, parts } = this.queue;
+    return (deadLetters?.bytes ?? 0) + parts.spare.bytesFor(this.queue);
+  }
+
+  get heldWhenAcknowledged(): number | null {
+    return this.queue.totals.delivered === this.delivered ? this.heldThen : null;
+  }
+
+  /** A queue in memory has a limit unless the spare memory stops its growth. */
+  get maxBytes(): number {
     const { maxBytes, assured } = this.limits;
     if (maxBytes > 0) return maxBytes;
     const isBounded = this.queue.store !== null || Number.isFinite(assured?.bytes);
@@ -189,7 +225,7 @@ export class QueueCapacity {
     return (this.limits.withTaken ? this.queue.depth : this.queue.length - this.underWay) - this.queue.backlogLength;
   }
 
-  private get usedBytes(): number {
+  get usedBytes(): number {
     const laneBytes = this.laneBytes - (this.oversized?.size ?? 0);
     if (this.limits.withTaken) return laneBytes + this.queue.takenBytes;
     const length = this.queue.length - this.queue.backlogLength;
@@ -197,8 +233,7 @@ export class QueueCapacity {
     return length === 0 ? 0 : laneBytes - (laneBytes * this.underWay) / length;
   }
 
-  /** The size of the waiting entries outside the backlog. */
-  private get laneBytes(): number {
+  get laneBytes(): number {
     return this.queue.bytes - this.queue.backlogBytes;
   }
 
@@ -215,33 +250,11 @@ export class QueueCapacity {
     return count;
   }
 
-  /** The size that the waiting entries may have now. Dead letters give way to them, so their room counts as free. */
-  private get share(): number {
-    const { store, deadLetters } = this.queue;
-    return store === null ? Number.POSITIVE_INFINITY : shareOf(store.freeBytes + (deadLetters?.bytes ?? 0));
-  }
+  // ---- when it is full
 
   /** What happens to a message of this size if the queue has used its share: `overflow` applies, or it is refused. */
   atShare(size = 0): QueueLimits['atShare'] {
-    return this.givesWay(size) || this.outgrows(size) !== null ? 'overflow' : this.limits.atShare;
-  }
-
-  /**
-   * Whether this is an absent session that must drop messages for the sake of the pool. That is so only while the other
-   * sessions together hold more than it does. A session that fills the store alone refuses its publishers instead, and
-   * loses nothing. The others may have stored this very message already, so its `size` does not count for them.
-   */
-  private givesWay(size: number): boolean {
-    const { online, depthBytes, parts } = this.queue;
-    return this.limits.isPooled === true && !online && parts.stored.sessions.bytes - depthBytes > depthBytes + size;
-  }
-
-  /** Whether a message of this size would take the sessions beyond their pool, or beyond `shares` times the pool. */
-  private exceedsPool(size: number, shares = 1): boolean {
-    const { store, diskFails, parts } = this.queue;
-    if (store === null || diskFails || !this.givesWay(size)) return false;
-    if (this.laneBytes + size <= (store.freeBytes - RESERVE_BYTES) * POOLED_PART) return false;
-    return this.queue.onDisk(parts.stored.sessions.bytes) + size > shares * shareOf(store.freeBytes);
+    return givesWay(this, size) || this.outgrows(size) ? 'overflow' : this.limits.atShare;
   }
 
   /** The memory that the queue would take if none of it could be written. */
@@ -251,12 +264,8 @@ export class QueueCapacity {
     );
   }
 
-  /**
-   * Whether the queue is larger than its share. That never applies while the disk is full or fails. If another program
-   * fills the disk, every share falls to zero, and the queues would drop messages that are safely stored.
-   */
   private get pastShare(): boolean {
-    return this.laneBytes > 0 && this.laneBytes > this.share && !this.queue.diskFails;
+    return this.laneBytes > 0 && leftInShare(this) < 0 && !this.diskFails;
   }
 
   /**
@@ -292,8 +301,9 @@ export class QueueCapacity {
 
   /** Whether there is no room for one more message of this size. */
   isFull(size: number): boolean {
-    if (this.exceeds(1, size, this.maxBytes) || this.lacksHeadroom(size)) return true;
-    return this.atShare(size) === 'overflow' && (this.pastShare || this.exceedsPool(size));
+    const { fits, bound } = roomOf(this, size);
+    // A queue that refuses at its share has done so before the message got here.
+    return !fits && (bound !== 'share' || this.atShare(size) === 'overflow');
   }
 
   /** Whether the limits would be exceeded with `count` more messages of `bytes` in all. */
@@ -313,7 +323,7 @@ export class QueueCapacity {
       return this.usedBytes > this.maxBytes + BLOCKED_BYTES || this.pastShare ? 'refuse' : 'block';
     // Dropping old entries means reading the store, and with hundreds of sessions that may not keep up. So once the
     // sessions hold twice their pool, the new message is dropped instead.
-    if (size > this.maxBytes || this.exceedsPool(size, size > this.laneBytes ? 1 : 2)) return 'drop_newest';
+    if (size > this.maxBytes || leftInPool(this, size, size > this.laneBytes ? 1 : 2) < size) return 'drop_newest';
     const highest = overflow === 'drop_oldest' ? priority : priority - 1;
     return this.queue.lanes.some((other) => other.priority <= highest && other.evictable)
       ? 'drop_oldest'
@@ -327,8 +337,7 @@ export class QueueCapacity {
    */
   planEviction({ priority }: Lane, size: number): void {
     const planned = this.evictTo >= 0;
-    const isCrowded = this.pastShare || this.exceedsPool(size) || this.lacksHeadroom(size);
-    const shrinks = isCrowded && !this.exceeds(1, size, this.maxBytes);
+    const shrinks = !this.exceeds(1, size, this.maxBytes);
     if (shrinks) this.evictTo = Math.max(size, (planned ? this.evictTo : this.usedBytes) - size);
     else if (!planned) this.evictTo = this.pastShare ? Math.min(this.maxBytes, this.usedBytes) : this.maxBytes;
     this.evictUpTo = shrinks ? Math.max(priority, planned ? this.evictUpTo : 0) : Number.POSITIVE_INFINITY;

@@ -11,6 +11,7 @@ import { Lane, type LaneOwner } from './lane.ts';
 import type { Pager } from './pager.ts';
 import type {
   Entry,
+  PriorityRule,
   QueueAccount,
   QueueCarry,
   QueueConsumer,
@@ -20,9 +21,11 @@ import type {
   QueueTotals,
   QueueUser,
 } from './queue.ts';
+import type { SpareMemory } from './room.ts';
+import type { SpareRoom } from './spare.ts';
 
 /** A queue that has outgrown its assured room grows on disk, so a subscriber that hangs costs little memory. */
-const HEADROOM_HEAD_BYTES = 8 * 1024 * 1024;
+const OUTGROWN_HEAD_BYTES = 8 * 1024 * 1024;
 
 function lanesWithout(lanes: readonly Lane[], bits: number): Lane[] {
   return lanes.filter(({ priority }) => (bits & (1 << priority)) === 0);
@@ -49,8 +52,8 @@ export interface QueueParts extends BacklogMemory {
   readonly tables: StateTables;
   readonly set: Pick<QueueSet, 'onGrown'>;
   readonly stored: StoredBytes;
-  /** The memory that waiting messages may take without slowing anybody down, and how much they have taken. */
-  readonly spareMemory: { limitBytes(): number; usedBytes(): number; slackBytes(): number };
+  readonly spareMemory: SpareMemory;
+  readonly spare: SpareRoom;
   /** The byte limit of a queue that has neither a store nor a limit of its own. */
   memoryBytes(queue: QueueContents): number;
 }
@@ -87,6 +90,8 @@ export abstract class QueueContents implements LaneOwner {
   readonly carry: QueueCarry = { offered: 0, dropped: 0 };
   user: QueueUser | null = null;
   consumer: QueueConsumer | null = null;
+  /** The rules that fill it, if it is a bridge's. */
+  rules: readonly PriorityRule[] = [];
   abstract readonly deadLetters: QueueContents | null;
   abstract readonly online: boolean;
   length = 0;
@@ -125,7 +130,14 @@ export abstract class QueueContents implements LaneOwner {
   }
 
   get maxHeadBytes(): number {
-    return this.capacity.headroom === null ? Number.POSITIVE_INFINITY : HEADROOM_HEAD_BYTES;
+    return this.capacity.hasOutgrown ? OUTGROWN_HEAD_BYTES : Number.POSITIVE_INFINITY;
+  }
+
+  /** Whether others give back their spare room for it (spare.ts). */
+  get isClaimant(): boolean {
+    const { sum, dead } = this.setup;
+    const isNamed = sum === this.parts.stored.named;
+    return isNamed && this.store !== null && dead !== true && this.capacity.limits.assured === undefined;
   }
 
   get inLine(): number {
@@ -170,14 +182,6 @@ export abstract class QueueContents implements LaneOwner {
 
   get resending(): boolean {
     return this.lanes.some((lane) => lane.returned.length > 0 || lane.spilledSent > 0);
-  }
-
-  /**
-   * What sessions of this total size take of the store. A message for many sessions is in the size of each, but is
-   * stored only once. So the sum is capped at what the store holds apart from the queues of bridges and add-ons.
-   */
-  onDisk(sessionBytes: number): number {
-    return Math.min(sessionBytes, (this.store?.usedBytes ?? Number.POSITIVE_INFINITY) - this.parts.stored.named.bytes);
   }
 
   lastSequence(priority: number): number {

@@ -347,6 +347,32 @@ export class Lane {
     return extractFrom(this.returned, wanted).concat(fresh);
   }
 
+  /** Shows about `maxBytes` of the fresh entries from a sequence on, and the sequence at which the next ones begin. */
+  async readFresh(from: number, maxBytes: number): Promise<{ entries: Entry[]; next: number }> {
+    const { store } = this.owner;
+    const entries = [...this.head].filter(({ sequence }) => sequence >= from);
+    if (entries.length > 0) return { entries, next: entries[entries.length - 1].sequence + 1 };
+    if (store === null || this.spilled === 0) return { entries, next: this.nextSequence };
+    const first = Math.max(from, this.unread);
+    const page = await new Promise<QueuePage>((resolve) => store.read(this.key, first, maxBytes, resolve));
+    const fresh = page.entries.map(entryOf).filter((entry) => entry.state === 'queued' && this.isSpilled(entry));
+    // If the head has taken this page meanwhile, the caller finds its entries there.
+    if (this.unread > first) return { entries: [], next: first };
+    return { entries: fresh, next: page.last ? this.nextSequence : page.next };
+  }
+
+  /** Takes entries that readFresh() has shown out of the line, as far as they are still there. */
+  extractFresh(shown: readonly Entry[]): Entry[] {
+    const inHead = new Set(shown.filter((entry) => !this.isSpilled(entry)));
+    const spilled = shown.flatMap((entry) => (inHead.has(entry) ? [] : (this.extract(entry) ?? [])));
+    return inHead.size === 0 ? spilled : this.extractAll((entry) => inHead.has(entry)).concat(spilled);
+  }
+
+  /** Call when the removal of these extracted entries is committed. No read can bring them back then. */
+  forgetRemoved(sequences: readonly number[]): void {
+    for (const sequence of sequences) this.extracted?.delete(sequence);
+  }
+
   /** Shows a page of the store, and the sequence at which the next begins. It may have entries that are done. */
   readStored(from: number, then: (entries: Entry[], next: number) => void): void {
     const { store, pager } = this.owner;

@@ -53,6 +53,7 @@ export class MessageQueue extends QueueContents implements SessionQueue {
     this.carry.offered += cursor.count;
     this.entered(cursor.count, cursor.bytes);
     this.capacity.noteGrowth(false);
+    this.capacity.noteHolding(0);
     if (this.capacity.isOversized(cursor.bytes)) this.lane(priority).load();
     this.watch();
   }
@@ -64,6 +65,7 @@ export class MessageQueue extends QueueContents implements SessionQueue {
   set limits(limits: QueueLimits) {
     this.capacity.limits = limits;
     this.capacity.evictTo = -1;
+    if (limits.assured !== undefined) this.capacity.noteHolding(0);
     if (limits.maxAgeMs > 0 && this.length > 0) this.watch();
     this.capacity.unblock(0);
   }
@@ -78,7 +80,7 @@ export class MessageQueue extends QueueContents implements SessionQueue {
     this.connected = online;
     this.resized(this.depthBytes);
     this.peeked = null;
-    this.capacity.headroom?.renew();
+    this.capacity.renew();
     if (online) return;
     for (const lane of this.lanes) {
       lane.rest();
@@ -106,8 +108,8 @@ export class MessageQueue extends QueueContents implements SessionQueue {
     return this.capacity.fullBy;
   }
 
-  lacksHeadroom(size: number): boolean {
-    return this.capacity.lacksHeadroom(size);
+  isFull(size: number): boolean {
+    return this.capacity.isFull(size);
   }
 
   // ---- in
@@ -200,6 +202,7 @@ export class MessageQueue extends QueueContents implements SessionQueue {
   }
 
   prioritize(rules: PriorityRules): void {
+    this.rules = rules.list;
     this.promotion?.cancel();
     this.promotion = new Promotion(this, rules);
     this.promotion.start();
@@ -483,6 +486,7 @@ export class MessageQueue extends QueueContents implements SessionQueue {
   }
 
   rename(name: string): void {
+    this.parts.spare.delete(this);
     for (const lane of this.lanes) {
       const key = laneKey(name, lane.priority);
       this.store?.queueRename(lane.key, key);
@@ -492,6 +496,7 @@ export class MessageQueue extends QueueContents implements SessionQueue {
 
   delete(reason: QueueDrop): void {
     this.purge(reason);
+    this.parts.spare.delete(this);
     for (const lane of this.lanes) this.store?.queueDelete(lane.key);
   }
 

@@ -71,11 +71,19 @@ export interface AbsentRoom {
   readonly usedBytes: number;
 }
 
+/** A queue that holds room which it would have to give back (spare.ts), and its whole size. */
+export interface SpareHolder {
+  readonly name: string;
+  /** It is not the queue of that name that holds the room, but its dead letters. */
+  readonly isDeadLetters: boolean;
+  readonly bytes: number;
+}
+
 export interface QueueLimits {
   /** Waiting messages, and their bytes on disk (without a store: in memory). 0 = no limit. */
   readonly maxCount: number;
   readonly maxBytes: number;
-  /** For a queue without written limits: beyond this, it takes only what room there is to spare (headroom.ts). */
+  /** For a queue without written limits: beyond this, it takes only what room there is to spare (room.ts). */
   readonly assured?: AssuredRoom;
   /** Whether taken entries count towards these limits. */
   readonly withTaken: boolean;
@@ -380,8 +388,8 @@ export interface Queue {
 
 /** The queue of a session, which has one priority and is stored as a part of the session. */
 export interface SessionQueue extends Queue {
-  /** Whether a message of this size fits neither its assured room nor what there is to spare. */
-  lacksHeadroom(size: number): boolean;
+  /** Whether a message of this size would make it overflow. */
+  isFull(size: number): boolean;
   restore(priority: number, cursor: QueueCursor): void;
   /** Deletes the session from the store, and keeps the queue there under a name of its own. */
   rename(name: string): void;
@@ -399,6 +407,10 @@ export interface QueueSet {
   find(name: string): Queue | null;
   /** All queues, including stored ones that nobody has opened, whose `user` is null. */
   all(): Queue[];
+  /** Those that hold spare room in the store, the largest first. */
+  spareHolders(): SpareHolder[];
+  /** Has spare room given back for the queues that need it. Call it while the store is full, since none grows then. */
+  claimRoom(): void;
   /** A new queue for a session. The caller keeps it; all() does not list it. */
   forSession(clientId: string, durable: boolean, account: QueueAccount, limits: QueueLimits): SessionQueue;
   /** Deletes a queue and its dead letters. Its user must have returned the entries that it had taken. */

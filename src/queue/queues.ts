@@ -8,10 +8,19 @@ import { type Log, limitLog } from '../base/log/log.ts';
 import type { Message } from '../mqtt/message.ts';
 import { laneKey, laneOfKey } from '../mqtt/queued.ts';
 import type { QueueCursor, QueueStore, StateTables } from '../store/store.ts';
-import { absentRoomOf } from './headroom.ts';
 import { MessageQueue, type RegistryParts } from './message-queue.ts';
 import { Pager } from './pager.ts';
-import { type AbsentRoom, limitsOf, type Queue, type QueueAccount, type QueueLimits, type QueueSet } from './queue.ts';
+import {
+  type AbsentRoom,
+  limitsOf,
+  type Queue,
+  type QueueAccount,
+  type QueueLimits,
+  type QueueSet,
+  type SpareHolder,
+} from './queue.ts';
+import { absentRoomOf } from './room.ts';
+import { SpareRoom } from './spare.ts';
 
 const SWEEP_MS = 1000;
 /** The dead letters of a queue in memory, unless `dead_letters` is set. */
@@ -63,6 +72,7 @@ export class QueueRegistry implements QueueSet, QueueAccount {
         usedBytes: () => options.ledger?.waitingBytes ?? 0,
         slackBytes: () => options.ledger?.readSlack() ?? 0,
       },
+      spare: new SpareRoom(options.store, () => this.named.values()),
       watch: (queue) => this.watch(queue),
       deadLettersOf: (queue) => this.deadLettersOf(queue),
     };
@@ -73,7 +83,7 @@ export class QueueRegistry implements QueueSet, QueueAccount {
   }
 
   get absentRoom(): AbsentRoom {
-    return absentRoomOf(this.options.store, this.parts);
+    return absentRoomOf(this.options.store, this.parts.spareMemory);
   }
 
   /** Takes over the named queues that the store has kept. */
@@ -114,6 +124,14 @@ export class QueueRegistry implements QueueSet, QueueAccount {
     return [...this.named.values()];
   }
 
+  spareHolders(): SpareHolder[] {
+    return this.parts.spare.list();
+  }
+
+  claimRoom(): void {
+    for (const queue of this.named.values()) if (queue.user !== null) this.parts.spare.claim(queue);
+  }
+
   remove(name: string): void {
     const queue = this.named.get(name);
     this.named.delete(name);
@@ -123,6 +141,11 @@ export class QueueRegistry implements QueueSet, QueueAccount {
   }
 
   stop(): void {
+    this.parts.spare.stop();
+    this.stopSweeping();
+  }
+
+  private stopSweeping(): void {
     this.timer?.cancel();
     this.timer = null;
     this.watched.clear();
@@ -157,7 +180,7 @@ export class QueueRegistry implements QueueSet, QueueAccount {
     this.watched.add(queue);
     this.timer ??= this.options.clock.every(SWEEP_MS, () => {
       for (const one of this.watched) if (!one.sweep()) this.watched.delete(one);
-      if (this.watched.size === 0) this.stop();
+      if (this.watched.size === 0) this.stopSweeping();
     });
   }
 }

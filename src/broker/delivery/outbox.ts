@@ -477,7 +477,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
     const maxBytes = limits.maxBytes || Number.POSITIVE_INFINITY;
     if (length === 0) return true;
     if (fullBy === 'count' || (fullBy === 'share' && atShare === 'overflow')) return false;
-    if (divisor === 1) return bytes + size <= maxBytes && !queue.lacksHeadroom(size);
+    if (divisor === 1) return bytes + size <= maxBytes && !queue.isFull(size);
     const { count, bytes: assuredBytes } = limits.assured ?? ALL_ASSURED;
     const fitsCount = (length + 1) * divisor <= Math.min(limits.maxCount || count, count);
     return fitsCount && (bytes + size) * divisor <= Math.min(maxBytes, assuredBytes);

@@ -1,0 +1,220 @@
+// Room in the store that was only spare is given back when a queue needs it. Made by queues.ts.
+//
+// A *holder* has spare room: a queue beyond its assured room, or the dead letters of a queue. A *claimant* is any other
+// stored queue of a bridge or an add-on. When the free room comes near what a claimant needs for its share, the holders
+// give up messages: first the dead letters of denials, and then the oldest messages of the largest holder. Invariants:
+//   1. No claimant drops or refuses for room that can be given back. That room counts as free for its share.
+//   2. A holder keeps its assured room, all that it has sent, and every dead letter that is not a denial.
+//   3. A message for several queues is stored once. So a holder keeps the messages that a bridge is waiting to send
+//      too, since dropping them would free nothing.
+// A holder is read page by page, and the room is free only after a commit. Hence the head start of MARGIN.
+import { NOT_AUTHORIZED, reasonText } from '../mqtt/reason.ts';
+import { matches } from '../mqtt/topic.ts';
+import type { QueueStore } from '../store/store.ts';
+import type { QueueContents } from './contents.ts';
+import type { Lane } from './lane.ts';
+import type { Entry, SpareHolder } from './queue.ts';
+import { freeRoomFor } from './room.ts';
+
+/**
+ * The free room at which giving back begins, beyond what the claimant needs. The part is more than the twentieth that a
+ * full store must have free to take messages again.
+ */
+const MARGIN = { part: 1 / 16, mostBytes: 32 * 1024 * 1024 } as const;
+/** The store frees whole blocks, so less than one is not worth a look. */
+const BLOCK_BYTES = 32 * 1024;
+/** Each step costs a commit, so it gives back this much more than is lacking. */
+const STEP_BYTES = 128 * 1024;
+/** Large enough to keep ahead of a burst. */
+const PAGE_BYTES = 512 * 1024;
+/** The copies of one message enter their queues within this time of each other. */
+const SAME_TURN_MS = 2;
+
+/** How far a holder has been searched for messages to give up. */
+interface Search {
+  /** By priority: the sequence at which the search goes on. */
+  readonly next: number[];
+  /** The same before the search began again. */
+  readonly reached: readonly number[];
+  /** The holder's `bytesIn` when the search last reached its end. */
+  seenBytes: number;
+  /** The oldest message that was kept because a bridge has it too. */
+  kept: (Pick<Entry, 'queuedAt'> & { readonly topic: string }) | null;
+}
+
+function newSearch(): Search {
+  return { next: [], reached: [], seenBytes: 0, kept: null };
+}
+
+interface Removal {
+  readonly lane: Lane;
+  readonly sequences: readonly number[];
+}
+
+/** Whether this is the reason of a message that a remote broker has denied. A store keeps no more than that text. */
+export function isDenial(reason: string | null): boolean {
+  return reason?.endsWith(`: ${reasonText(NOT_AUTHORIZED)}`) === true;
+}
+
+export class SpareRoom {
+  private readonly store: QueueStore | null;
+  private readonly named: () => Iterable<QueueContents>;
+  private readonly holders = new Map<QueueContents, Search>();
+  /** What the holders can give. It is kept until the end of the tick, so that a burst does not walk them each time. */
+  private offeredBytes: number | null = null;
+  /** What has been dropped, and is free after the next commit. */
+  private droppedBytes = 0;
+  private state: 'idle' | 'giving' | 'stopped' = 'idle';
+
+  constructor(store: QueueStore | null, named: () => Iterable<QueueContents>) {
+    this.store = store;
+    this.named = named;
+  }
+
+  /** Call when a stored queue may have begun to hold spare room. */
+  add(holder: QueueContents): void {
+    if (!this.holders.has(holder)) this.holders.set(holder, newSearch());
+  }
+
+  delete(holder: QueueContents): void {
+    this.holders.delete(holder);
+  }
+
+  stop(): void {
+    this.state = 'stopped';
+  }
+
+  /** The holders, the largest first. */
+  list(): SpareHolder[] {
+    const all = [...this.holders.keys()].filter((holder) => excessOf(holder) > 0);
+    return all
+      .map(({ name, setup, bytes }) => ({ name, isDeadLetters: setup.dead === true, bytes }))
+      .sort((a, b) => b.bytes - a.bytes);
+  }
+
+  /** The room that is being given back for this queue, or would be if it grew. */
+  bytesFor(queue: QueueContents): number {
+    if (this.holders.size === 0 || this.lackOf(queue) <= 0) return 0;
+    if (this.offeredBytes === null) {
+      this.offeredBytes = [...this.holders].reduce((sum, [holder, search]) => sum + this.offerOf(holder, search), 0);
+      queueMicrotask(() => {
+        this.offeredBytes = null;
+      });
+    }
+    return this.offeredBytes + this.droppedBytes;
+  }
+
+  /** The queue is about to grow. Has room given back if it needs that. */
+  claim(queue: QueueContents): void {
+    if (this.state !== 'idle' || this.bytesFor(queue) === 0) return;
+    this.state = 'giving';
+    // A holder's user is called, which must not happen in the middle of routing a message.
+    queueMicrotask(() => void this.giveBack(queue));
+  }
+
+  /** How much more free room a queue needs; 0 or less if none, or if it is no claimant. */
+  private lackOf(queue: QueueContents): number {
+    const { store } = this;
+    if (store === null || !queue.isClaimant || queue.diskFails) return 0;
+    const partBytes = (store.freeBytes + (store.usedBytes ?? 0)) * MARGIN.part;
+    const marginBytes = store.accepting ? Math.min(partBytes, MARGIN.mostBytes) : partBytes;
+    return freeRoomFor(queue.depthBytes) + marginBytes - store.freeBytes;
+  }
+
+  /** The most that a holder may still give. */
+  private offerOf(holder: QueueContents, search: Search): number {
+    const unseenBytes = this.isReleased(search) ? holder.bytes : holder.totals.bytesIn - search.seenBytes;
+    return unseenBytes < BLOCK_BYTES ? 0 : Math.max(0, Math.min(excessOf(holder), unseenBytes));
+  }
+
+  private async giveBack(claimant: QueueContents): Promise<void> {
+    for (let lack = this.lackOf(claimant); lack > 0 && this.state === 'giving'; lack = this.lackOf(claimant)) {
+      const wantedBytes = lack + STEP_BYTES;
+      const removed: Removal[] = [];
+      for (let next = this.nextHolder(); next !== null && this.droppedBytes < wantedBytes; next = this.nextHolder())
+        removed.push(await this.searchPage(next[0], next[1], wantedBytes - this.droppedBytes));
+      if (this.droppedBytes === 0) break;
+      await new Promise<void>((resolve) => this.store?.whenDurable(resolve));
+      for (const { lane, sequences } of removed) lane.forgetRemoved(sequences);
+      this.droppedBytes = 0;
+    }
+    if (this.state === 'giving') this.state = 'idle';
+  }
+
+  /** Dead letters come before all others, and otherwise the largest. */
+  private nextHolder(): [QueueContents, Search] | null {
+    let [best, bestRank]: [[QueueContents, Search] | null, number] = [null, 0];
+    for (const [holder, search] of this.state === 'giving' ? this.holders : []) {
+      if (excessOf(holder) <= 0) this.holders.delete(holder);
+      const rank = holder.setup.dead === true ? Number.POSITIVE_INFINITY : holder.bytes;
+      if (rank > bestRank && this.offerOf(holder, search) > 0) [best, bestRank] = [[holder, search], rank];
+    }
+    return best;
+  }
+
+  /** Drops what is spare in the holder's next page, up to about `wantedBytes`. */
+  private async searchPage(holder: QueueContents, search: Search, wantedBytes: number): Promise<Removal> {
+    if (this.isReleased(search)) Object.assign(search, newSearch(), { reached: search.next });
+    const isOpen = ({ fresh, priority, nextSequence }: Lane): boolean =>
+      fresh > 0 && (search.next[priority] ?? 0) < nextSequence;
+    const lane = holder.lanes.findLast(isOpen) ?? holder.lane(0);
+    const { priority } = lane;
+    const page = await lane.readFresh(search.next[priority] ?? 0, Math.min(PAGE_BYTES, wantedBytes));
+    const going = firstOf(this.spareOf(holder, page.entries), holder, wantedBytes);
+    const [first, last] = [page.entries.at(0), going.at(-1)];
+    search.next[priority] = last === undefined ? page.next : last.sequence + 1;
+    if (last === undefined && first !== undefined && holder.setup.dead !== true && excessOf(holder) > 0) {
+      search.kept ??= { topic: first.message.topic, queuedAt: first.queuedAt };
+      // The bridge sends in order, so it still has the later ones too.
+      search.next[priority] = Math.max(page.next, search.reached[priority] ?? 0);
+    }
+    const entries = lane.extractFresh(going);
+    for (const entry of entries) {
+      holder.drop(lane, entry, 'evicted');
+      this.droppedBytes += entry.size;
+    }
+    if (!holder.lanes.some(isOpen)) search.seenBytes = holder.totals.bytesIn;
+    if (entries.length > 0) holder.loaded(0, 0);
+    return { lane, sequences: entries.map(({ sequence }) => sequence) };
+  }
+
+  private spareOf(holder: QueueContents, entries: readonly Entry[]): Entry[] {
+    if (holder.setup.dead === true) return entries.filter(({ reason }) => isDenial(reason));
+    const isShared = this.sharedTest();
+    // A block is free only when all its entries have gone, so the shared messages in between go too.
+    return entries.slice(0, entries.findLastIndex(({ message, queuedAt }) => !isShared(message.topic, queuedAt)) + 1);
+  }
+
+  /** Whether the bridge has meanwhile sent or dropped what the holder has kept, so that the search begins again. */
+  private isReleased({ kept }: Search): boolean {
+    return kept !== null && !this.sharedTest()(kept.topic, kept.queuedAt);
+  }
+
+  /** Tells whether a claimant has a message too: a rule of it takes the topic, and it has had messages since then. */
+  private sharedTest(): (topic: string, queuedAt: number) => boolean {
+    const waiting = [...this.named()].filter(({ isClaimant, depth }) => isClaimant && depth > 0);
+    const spans = waiting.map(({ rules, oldestAt }) => ({ rules, sinceAt: oldestAt - SAME_TURN_MS }));
+    return (topic, queuedAt) =>
+      spans.some(({ rules, sinceAt }) => queuedAt >= sinceAt && rules.some((rule) => matches(rule.localTopic, topic)));
+  }
+}
+
+/** What a holder has beyond its assured room. */
+function excessOf({ setup, bytes, capacity }: QueueContents): number {
+  const { limits, usedCount, usedBytes } = capacity;
+  if (setup.dead === true) return bytes;
+  if (limits.assured === undefined || usedCount === 0) return 0;
+  return Math.max(usedBytes - limits.assured.bytes, usedBytes * (1 - limits.assured.count / usedCount));
+}
+
+/** The first of these entries, as far as they are wanted and leave the holder its assured room. */
+function firstOf(entries: readonly Entry[], { capacity }: QueueContents, wantedBytes: number): Entry[] {
+  const { assured = { count: 0, bytes: 0 } } = capacity.limits;
+  const { usedCount, usedBytes } = capacity;
+  let [count, bytes] = [0, 0];
+  while (count < entries.length && bytes < wantedBytes) {
+    if (usedCount - count <= assured.count && usedBytes - bytes <= assured.bytes) break;
+    bytes += entries[count++].size;
+  }
+  return entries.slice(0, count);
+}
