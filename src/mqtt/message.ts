@@ -6,7 +6,7 @@ import { SHARE_BYTES, SharedBytes } from '../base/bytes/shared-bytes.ts';
 import { PIECE_BYTES, type Slab } from '../base/bytes/slab.ts';
 import type { Clock } from '../base/clock.ts';
 import { textBytes } from '../base/flow/ledger.ts';
-import type { ArrivalTime } from './arrival-time.ts';
+import { type ArrivalTime, FETCHED_TIME } from './arrival-time.ts';
 import type { Qos, Version } from './packet.ts';
 import { type Properties, propertiesMemory } from './property.ts';
 import { skipVarint, varintAt } from './varint.ts';
@@ -459,6 +459,13 @@ export class Publication {
 
 /** Receives a message from an NNG bridge: payload = bytes[start, end), valid until it returns. */
 export type Taker = (topic: string, bytes: Uint8Array, start: number, end: number, qos: Qos, retain: boolean) => void;
+
+/** Whether a bridge has merely fetched the value that was retained here already, so that it is no new message. */
+export function isFetchedAgain(publication: Publication): boolean {
+  const { arrived, replaces } = publication;
+  if (arrived !== FETCHED_TIME || replaces === null) return false;
+  return Buffer.compare(replaces.payload, publication.payload()) === 0;
+}
 
 /** Whether the Message Expiry Interval has passed [MQTT-3.3.2-5]. Reads the clock only for a message that has one. */
 export function hasExpired({ expiresAt }: Pick<Message, 'expiresAt'>, clock: Clock): boolean {

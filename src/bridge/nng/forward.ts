@@ -5,7 +5,7 @@ import type { FlowLabel } from '../../base/flow/fair-backlog.ts';
 import { TokenBucket } from '../../base/flow/token-bucket.ts';
 import { type Log, limitLog } from '../../base/log/log.ts';
 import type { LocalClient, LocalReceiver, LocalSubscription } from '../../broker/broker.ts';
-import type { Publication } from '../../mqtt/message.ts';
+import { isFetchedAgain, type Publication } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import { matches } from '../../mqtt/topic.ts';
 import {
@@ -44,6 +44,8 @@ export interface Forwarding extends Pick<QueueUser, 'promoted'> {
   readonly accepting: boolean;
   refusal?(): DropCause | null;
   forward(rule: ForwardRule, from: Publication, qos: Qos): void;
+  /** Whether such a message would be kept until a peer has it, however long none is connected. */
+  keeps(rule: ForwardRule, from: Publication): boolean;
 }
 
 /** One rule as a receiver of the broker. */
@@ -130,6 +132,10 @@ export class ForwardRule implements LocalReceiver, PriorityRule {
     const skipped = whySkipped(this.options, this.bridge, publication, true);
     if (skipped !== null) {
       if (skipped === 'loop') this.drop('loop', publication);
+      return;
+    }
+    if (isFetchedAgain(publication) && this.out.keeps(this, publication)) {
+      publication.trail?.note('not sent again: the bridge has only fetched the same retained value');
       return;
     }
     if (publication.origin.kind !== 'client') this.storm.see(publication);

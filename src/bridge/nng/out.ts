@@ -22,6 +22,7 @@ import type { QueuePosition } from '../../queue/sorted.ts';
 import type { DriverSocket, PipeView } from '../../sp/sp.ts';
 import type { ForwardOptions, RuleView, SendingBridgeOptions, Waiting } from '../bridge.ts';
 import type { DropReason } from '../counters.ts';
+import { CatchUp } from './catch-up.ts';
 import { describe, type Forwarding, type ForwardRule, ForwardRules } from './forward.ts';
 import { type BridgeParts, type PeerWatcher, queueName, type SpLink } from './link.ts';
 import { type FrameBytes, QueuedFrames } from './outgoing.ts';
@@ -29,7 +30,15 @@ import { RetainedSender } from './retained.ts';
 import { joinFrame } from './rules.ts';
 import { FrameSender } from './sender.ts';
 import { Transients } from './transients.ts';
-import { type BridgeKeeping, keepingOf, keepsForAbsent, type MessageWay, type PeerReadiness, wayOf } from './way.ts';
+import {
+  type BridgeKeeping,
+  keepingOf,
+  keepsForAbsent,
+  type MessageWay,
+  mayStore,
+  type PeerReadiness,
+  wayOf,
+} from './way.ts';
 
 /**
  * Minimum limit for transient entries of QoS 1 and 2; beyond it publishers get "quota exceeded". Clients are paused
@@ -52,10 +61,13 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
   private readonly frames: QueuedFrames;
   private readonly transients = new Transients();
   private readonly retained: RetainedSender;
+  private readonly catchUp: CatchUp;
   private client: LocalClient | null = null;
   private socket: DriverSocket | null = null;
   /** What the configuration says to do with a message that cannot leave at once. */
   private keeping: BridgeKeeping = 'plain';
+  /** Whether it is `storing` while the store takes messages. */
+  private mayStore = false;
   private greeted = false;
   private stopping = false;
   /** The socket's count of drops, as far as it has been reported. */
@@ -74,7 +86,8 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     this.link = link;
     this.frames = new QueuedFrames(parts);
     this.warn = limitLog(parts.log, () => parts.clock.mono(), WARN_EVERY_MS);
-    this.queue = parts.queues.open(queueName(options), queueLimits(options, 0));
+    this.queue = parts.queues.open(queueName(options), queueLimits(options, 0, false));
+    this.catchUp = new CatchUp(this.queue, parts.clock);
     this.retained = new RetainedSender(parts, `nng:${options.name}`, () => this.sender.startReplay(false));
     this.sender = new FrameSender(this.queue, link, parts, {
       frameOf: (entry) => this.frameOf(entry),
@@ -204,6 +217,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
   stop(replaced: boolean): void {
     this.socket = null;
     this.sender.stop();
+    this.catchUp.stop();
     // The next instance sends the backlog, as long as that repeats nothing whose publisher is refused.
     if (!replaced || !this.keepsForAbsentPeer || this.transients.heldBytes > 0)
       this.dropTransient('stopped', UNSPECIFIED_ERROR);
@@ -245,9 +259,13 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
 
   /** Kept small, so that V8 inlines it into the loop over the messages of one read. */
   forward(rule: ForwardRule, from: Publication, qos: Qos): void {
-    const isDirect = wayOf(this.keeping, rule.options, qos, this.readiness) === 'direct';
+    const isDirect = wayOf(this.keeping, rule.options, from.qos, this.readiness) === 'direct';
     if (this.retained.active) this.lineUpWithRetained(from, rule.priority, isDirect);
     if (!isDirect || !this.sendDirectly(rule, from)) this.keepOrDrop(rule, from, qos);
+  }
+
+  keeps(rule: ForwardRule, from: Publication): boolean {
+    return wayOf(this.keepingFor(from), rule.options, from.qos, 'away') === 'spooled';
   }
 
   // ---- from the queue
@@ -291,6 +309,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
   }
 
   private sent(entry: Entry): void {
+    if (entry.stored && !this.hasSpool) this.catchUp.sentStored();
     const transient = this.transients.of(entry);
     // With a durable spool an acknowledgement promises more, so it waits for delivered().
     if (transient === undefined || transient.bytes === 0 || (this.hasSpool && this.queue.durable)) return;
@@ -301,6 +320,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
   private delivered(entry: Entry): void {
     if (this.transients.of(entry)?.bytes !== 0) this.rules.forwarded(entry);
     this.transients.remove(entry, SUCCESS, true);
+    this.catchUp.commit();
   }
 
   // ---- inside
@@ -317,9 +337,13 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
       : 'ready';
   }
 
-  private isSpoolFullFor({ promised, unrepeatable }: Publication): boolean {
+  /** What it does with this message, as the store is now. */
+  private keepingFor({ promised, unrepeatable }: Publication): BridgeKeeping {
+    const { queue, keeping } = this;
+    // While the disk fails, a stored message would be acknowledged only when a peer has it.
+    if (this.mayStore) return queue.accepting && !queue.diskFails ? 'storing' : keeping;
     const mayWait = !promised && !unrepeatable;
-    return this.hasSpool && this.queue.limits.overflow === 'block' && mayWait && !this.queue.accepting;
+    return this.hasSpool && queue.limits.overflow === 'block' && mayWait && !queue.accepting ? 'full spool' : keeping;
   }
 
   private isPerishable(from: Publication): boolean {
@@ -339,12 +363,12 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     rule.counters.bytes.value += end - start;
     from.trail?.note('sent', joinFrame(head, bytes, start, end));
     if (socket.stats.dropped !== this.reported) this.reportPeerDrops(from);
+    if (this.catchUp.isOpen) this.catchUp.sentDirectly(from);
     return true;
   }
 
   private keepOrDrop(rule: ForwardRule, from: Publication, qos: Qos): void {
-    const keeping = this.isSpoolFullFor(from) ? 'full spool' : this.keeping;
-    const way = wayOf(keeping, rule.options, qos, this.link.away ? 'away' : 'busy');
+    const way = wayOf(this.keepingFor(from), rule.options, from.qos, this.link.away ? 'away' : 'busy');
     if (way === 'dropped') rule.drop('no-peer', from);
     else this.enqueue(way, rule, from, qos);
   }
@@ -355,7 +379,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     if (rule.options.retain === 'retained')
       rule.stamp(from, `.${from.retain ? '' : this.retained.versionOf(from.topic)}`);
     let isQueued: boolean;
-    if (way === 'spooled') isQueued = this.spool(rule, from, qos);
+    if (way === 'spooled') isQueued = this.spool(rule, from);
     else if (way === 'transient') isQueued = this.keepTransient(rule, from, qos);
     else isQueued = this.keepInBacklog(rule, from);
     if (!isQueued) return;
@@ -381,9 +405,10 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     if (direct) retained.leaves(socket, from.topic, !from.retain, priority);
   }
 
-  private spool(rule: ForwardRule, from: Publication, qos: Qos): boolean {
+  private spool(rule: ForwardRule, from: Publication): boolean {
     const { queue } = this;
-    return (qos > 0 ? queue.offer(from, rule.envelope) : queue.append(from.message(), rule.envelope)) === 'queued';
+    const { envelope } = rule;
+    return (from.qos > 0 ? queue.offer(from, envelope) : queue.append(from.message(), envelope)) === 'queued';
   }
 
   private keepInBacklog(rule: ForwardRule, from: Publication): boolean {
@@ -460,8 +485,11 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
   private policy(): void {
     const { options, queue } = this;
     this.keeping = keepingOf(options);
+    // The other driver does not say whether a peer has a frame.
+    const canStore = this.keeping === 'blocking' && queue.durable && options.driver !== 'nanomsg';
+    this.mayStore = canStore && options.forwards.some((rule) => rule.enable && mayStore(rule));
     // Without a store, a connected peer's share of memory is not taken from the spool.
-    queue.limits = queueLimits(options, queue.durable || this.link.away ? 0 : options.sendBuffer);
+    queue.limits = queueLimits(options, queue.durable || this.link.away ? 0 : options.sendBuffer, this.mayStore);
     this.sender.replayRate = options.type === 'pub' ? (options.replayRate ?? null) : 0;
     // No publisher waits for a conflated message, and the kernel could not replace one.
     const wouldBlock =
@@ -475,8 +503,11 @@ function heldBytes({ sendBuffer }: SendingBridgeOptions): number {
   return Math.max(HELD_BYTES, sendBuffer * HELD_FACTOR);
 }
 
-function queueLimits(options: SendingBridgeOptions, extraBytes: number): QueueLimits {
-  const { spool, overflow, queue } = options;
+function queueLimits(options: SendingBridgeOptions, extraBytes: number, isStoring: boolean): QueueLimits {
+  const { spool, overflow, queue, sendBuffer } = options;
+  // It is assured of what its backlog could hold. Beyond that it has spare room, so it neither blocks nor refuses.
+  const assured = { count: Number.POSITIVE_INFINITY, bytes: sendBuffer };
+  if (isStoring) return { ...limitsOf(queue), assured, overflow: 'drop_oldest', atShare: 'overflow' };
   // Without a spool, keepTransient() bounds the queue.
   if (keepingOf(options) !== 'spool')
     return { ...limitsOf(queue), maxBytes: 2 * heldBytes(options), overflow: 'drop_newest' };

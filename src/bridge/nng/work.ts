@@ -222,6 +222,10 @@ export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarg
     if (queue.online) this.readable();
   }
 
+  keeps({ conflate }: ForwardRule): boolean {
+    return !conflate;
+  }
+
   dropped(reason: QueueDrop, count: number, envelope: Envelope | null): void {
     this.rules.dropped(reason, count, envelope, this.queue.bytes);
   }

@@ -235,8 +235,8 @@ function sending(block: PubKeys | PushKeys | PairKeys, needed: boolean, sink: Si
   }
   for (const rule of block.forwards) checkFrame(rule, sink);
   return block.forwards.map((rule) => {
-    const asPublished = spools && rule.qos === null;
-    const qos = rule.qos ?? (asPublished ? 2 : 0);
+    const asPublished = rule.qos === null;
+    const qos = rule.qos ?? (spools ? 2 : 0);
     return { ...sendingRule(effective(FORWARD, rule), sink.at(rule)), qos, asPublished };
   });
 }

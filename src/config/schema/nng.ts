@@ -69,7 +69,8 @@ const FORWARD_KEYS = {
     text:
       'Highest QoS used by the rule. ' +
       'Above 0, the publisher is acknowledged only once the frame is queued for every peer. ' +
-      'Absent = as published if the bridge has a spool, otherwise 0.',
+      'Absent = as published if the bridge has a spool. Without one, no publisher waits for a peer, ' +
+      'and a push or pair stores the messages of QoS 1 and 2 that have to wait.',
     when: ALWAYS,
   }),
   retain: word(['any', 'live', 'retained'], {

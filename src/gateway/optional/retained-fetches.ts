@@ -3,8 +3,7 @@
 // (addons/rules/repeats.ts).
 import type { Fetches } from '../../addons/rules/repeats.ts';
 import type { Engine } from '../../broker/broker.ts';
-import { FETCHED_TIME } from '../../mqtt/arrival-time.ts';
-import type { Origin, Publication } from '../../mqtt/message.ts';
+import { isFetchedAgain, type Origin, type Publication } from '../../mqtt/message.ts';
 
 export class RetainedFetches implements Fetches {
   private readonly broker: () => Pick<Engine, 'bridgeConnection'>;
@@ -23,9 +22,7 @@ export class RetainedFetches implements Fetches {
 
   /** Only for our own bridges: another broker's may send nothing but live messages. */
   repeats(message: Publication): boolean {
-    const { arrived, replaces } = message;
-    if (arrived !== FETCHED_TIME || replaces === null) return false;
-    return Buffer.compare(replaces.payload, message.payload()) === 0;
+    return isFetchedAgain(message);
   }
 
   /** The number of the latest fetch by this source; 0 if there was none. */

@@ -30,7 +30,7 @@ async function results({ site, clock }: StallRig, count: number): Promise<string
     await dial('rep0', `ipc://${site.folder}/w`),
     await dial('pull0', `ipc://${site.folder}/show`),
   ];
-  onTestFinished(async () => void (await Promise.all([worker.close(), viewer.close()])));
+  onTestFinished(async () => void (await Promise.all([worker, viewer].map((one) => one.close({ timeoutMs: 0 })))));
   void worker.serve((frame) => `${frame}`.toUpperCase());
   const got: string[] = [];
   void (async () => {

@@ -9,6 +9,9 @@ const MESSAGES = {
   'QoS 0': [{ qos: 0 }, 0],
   'QoS 1 as published': [{ qos: 2, asPublished: true }, 1],
   'QoS 0 as published': [{ qos: 2, asPublished: true }, 0],
+  'QoS 1 under a rule without qos': [{ qos: 0, asPublished: true }, 1],
+  'QoS 0 under a rule without qos': [{ qos: 0, asPublished: true }, 0],
+  'QoS 1 under a rule of QoS 0': [{ qos: 0 }, 1],
   conflated: [{ qos: 1, conflate: true }, 1],
 } as const;
 
@@ -25,6 +28,12 @@ test.for([
   ['blocking', 'QoS 0 under a rule of QoS 1', 'direct backlog backlog'],
   ['blocking', 'QoS 0', 'direct backlog backlog'],
   ['blocking', 'conflated', 'direct backlog backlog'],
+  ['blocking', 'QoS 1 under a rule without qos', 'direct backlog backlog'],
+  ['storing', 'QoS 1 under a rule without qos', 'direct spooled spooled'],
+  ['storing', 'QoS 0 under a rule without qos', 'direct backlog backlog'],
+  ['storing', 'QoS 1 under a rule of QoS 0', 'direct backlog backlog'],
+  ['storing', 'QoS 1', 'direct transient transient'],
+  ['storing', 'conflated', 'direct backlog backlog'],
   ['spool', 'QoS 1', 'spooled spooled spooled'],
   ['spool', 'QoS 0 under a rule of QoS 1', 'direct spooled spooled'],
   ['spool', 'QoS 1 as published', 'spooled spooled spooled'],

@@ -1,0 +1,100 @@
+// A push or pair without `qos` or `spool` stores the acknowledged messages that have to wait, and no others.
+import { afterAll, expect, onTestFinished, test } from 'vitest';
+import { dial } from '../../src/library/nng/nng.ts';
+import { Site } from '../gateway/site.ts';
+import { gatewayProgram, KillGateway } from '../harness/kill-gateway.ts';
+import { until, untilCount } from '../harness/wait.ts';
+import { publishAll } from '../search/defaults/sources.ts';
+
+const program = await gatewayProgram();
+afterAll(() => program.remove());
+
+const PEERS = { push: 'pull0', pair: 'pair0' } as const;
+type BridgeType = keyof typeof PEERS;
+
+const numbers = (count: number, first = 0): string[] => Array.from({ length: count }, (_, i) => `${first + i}`);
+
+function confOf(type: BridgeType, more = ''): string {
+  return `listeners.tcp.bind = "127.0.0.1:0", persistence.path = "{dir}/t.db", ${more}
+    bridges.nng.${type}.w { enable = true, ${type}_url = "ipc://{dir}/w"
+      forwards = [{ local_topic = "in/#", frame = payload }] }`;
+}
+
+/** Returns the frames so far, without their padding. */
+async function worker(type: BridgeType, folder: string): Promise<string[]> {
+  const socket = await dial(PEERS[type], `ipc://${folder}/w`);
+  onTestFinished(() => socket.close({ timeoutMs: 0 }));
+  const got: string[] = [];
+  void (async () => {
+    for await (const frame of socket) got.push(`${frame}`.trim());
+  })();
+  return got;
+}
+
+async function started(conf: string): Promise<Site> {
+  const site = new Site();
+  onTestFinished(() => site.remove());
+  await site.start(conf);
+  return site;
+}
+
+test.for([
+  ['push', 'stop'],
+  ['push', 'kill'],
+  ['pair', 'stop'],
+  ['pair', 'kill'],
+] as const)('the worker of a %s that is away during a %s gets all messages', async ([type, end]) => {
+  const gateway = new KillGateway(program, confOf(type));
+  onTestFinished(() => gateway.remove());
+  await gateway.start();
+  await publishAll(gateway.port, 'in/a', numbers(100));
+  await gateway[end]();
+  await gateway.start();
+  const got = await worker(type, gateway.folder);
+  await publishAll(gateway.port, 'in/a', numbers(10, 100));
+  await untilCount(() => got.length, 110);
+  expect(got).toEqual(numbers(110));
+});
+
+test('once the worker has caught up, a kill repeats nothing behind a newer message', async () => {
+  const gateway = new KillGateway(program, confOf('push'));
+  onTestFinished(() => gateway.remove());
+  await gateway.start();
+  await publishAll(gateway.port, 'in/a', numbers(100));
+  const got = await worker('push', gateway.folder);
+  await untilCount(() => got.length, 100);
+  await publishAll(gateway.port, 'in/a', ['100']);
+  await untilCount(() => got.length, 101);
+  await gateway.kill();
+  await gateway.start();
+  await publishAll(gateway.port, 'in/a', ['101']);
+  await until(() => got.includes('101'));
+  expect(got.at(-2)).toBe('100');
+});
+
+test.for(['push', 'pair'] as const)('nothing is stored for the worker of a %s that keeps up', async (type) => {
+  const site = await started(confOf(type));
+  const { bound, metrics, broker } = site.gateway;
+  const got = await worker(type, site.folder);
+  await publishAll(bound[0].port, 'in/a', ['first']);
+  await until(() => got.length === 1 && broker.queues.find(`nng:${type}:w`)?.depth === 0);
+  const events = metrics.value('tidegate_store_events_total');
+  await publishAll(bound[0].port, 'in/a', numbers(100));
+  await untilCount(() => got.length, 101);
+  expect(metrics.value('tidegate_store_events_total')).toBe(events);
+});
+
+test('beyond its spare room it drops the oldest messages, and makes no device wait', async () => {
+  const site = await started(confOf('push', 'persistence.max_size = 24MB'));
+  const { bound, metrics } = site.gateway;
+  const sent = numbers(3000);
+  await publishAll(
+    bound[0].port,
+    'in/a',
+    sent.map((text) => text.padEnd(10_000)),
+  );
+  const got = await worker('push', site.folder);
+  await until(() => got.includes('2999'));
+  expect(got.length).toBeGreaterThan(400);
+  expect([got.slice(-400), got.length + metrics.drops.count('evicted')]).toEqual([sent.slice(-400), 3000]);
+});
