@@ -19,6 +19,8 @@ export interface Statement {
   run(values: readonly Parameter[]): void;
   get(values: readonly Value[]): Row | undefined;
   all(values: readonly Value[]): Row[];
+  /** As all(), for more rows than should be in memory at once. Read it to its end. */
+  each(values: readonly Value[]): Iterable<Row>;
 }
 
 export interface Database {
@@ -118,6 +120,7 @@ interface RawStatement {
   run(...values: unknown[]): unknown;
   get(...values: unknown[]): unknown;
   all(...values: unknown[]): unknown;
+  iterate(...values: unknown[]): Iterator<unknown>;
   raw?(on: boolean): unknown;
   setReturnArrays?(on: boolean): void;
 }
@@ -150,6 +153,13 @@ function guarded<T>(fn: () => T): T {
   } finally {
     leaveNative();
   }
+}
+
+/** The rows of a query, with each step guarded. */
+function* guardedRows(begin: () => Iterator<unknown>): Iterable<unknown> {
+  const rows = guarded(begin);
+  const next = (): IteratorResult<unknown> => rows.next();
+  for (let step = guarded(next); step.done !== true; step = guarded(next)) yield step.value;
 }
 
 /** A smaller allocation that fails ends the process, so only a value of this size can be bound in vain. */
@@ -224,6 +234,9 @@ class LibsqlStatement implements Statement {
       leaveNative();
     }
   }
+  each(values: readonly Value[]): Iterable<Row> {
+    return guardedRows(() => this.raw.iterate(values)) as Iterable<Row>;
+  }
   private prepare(sql: string): RawStatement {
     const raw = this.db.prepare(sql);
     if (this.rows) raw.raw?.(true);
@@ -278,6 +291,9 @@ class NodeStatement implements Statement {
     } catch (error) {
       throw asSqliteError(error);
     }
+  }
+  *each(values: readonly Value[]): Iterable<Row> {
+    for (const row of guardedRows(() => this.raw.iterate(...values.map(bindable)))) yield this.row(row);
   }
   private row(row: unknown): Row {
     return this.arrays ? (row as Row) : (Object.values(row as object) as Row);

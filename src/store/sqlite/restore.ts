@@ -3,6 +3,7 @@
 // byte (0 null, 1 number, 3 bytes) and f64, or u32 length + bytes.
 
 import { unpackArrival } from '../../mqtt/arrival.ts';
+import { TABLE_SESSION } from '../../mqtt/client-id.ts';
 import { unpackProperties } from '../../mqtt/codec/property.ts';
 import { type Arrival, Message, type Origin } from '../../mqtt/message.ts';
 import { FrameReader, FrameWriter, splitOrigin, unpackOrigin } from '../format/frame.ts';
@@ -25,19 +26,17 @@ export const TABLES = ['session', 'subscription', 'inbound', 'will', 'queue', 'p
 export type Table = (typeof TABLES)[number];
 
 const SELECT: Record<Table, string> = {
-  session: `${SESSION.select} WHERE id > ? ORDER BY id LIMIT ?`,
+  session: `${SESSION.select} WHERE id > 0 ORDER BY id`,
   subscription: `${SUBSCRIPTION.select} ORDER BY session, topic_filter`,
   inbound: `SELECT ${safely(['session', 'packet_id'])} FROM inbound ORDER BY session, packet_id`,
   will: `${WILL.select} ORDER BY session`,
-  queue: `${CURSORS} WHERE id > ? ORDER BY id LIMIT ?`,
-  publisher: `SELECT ${safely(['id', 'arrival'])} FROM publisher WHERE id > ? ORDER BY id LIMIT ?`,
-  retained:
-    `SELECT ${safely(['rowid', ...MESSAGE_COLUMNS, 'publisher'])} ` +
-    'FROM retained WHERE rowid > ? ORDER BY rowid LIMIT ?',
+  queue: `${CURSORS} WHERE id > 0 ORDER BY id`,
+  publisher: `SELECT ${safely(['id', 'arrival'])} FROM publisher WHERE id > 0 ORDER BY id`,
+  retained: `SELECT ${safely(['rowid', ...MESSAGE_COLUMNS, 'publisher'])} FROM retained WHERE rowid > 0 ORDER BY rowid`,
 };
-/** Tables with payloads are read in pages, so that a large store is not held in memory twice. */
-const STEPPED: ReadonlySet<Table> = new Set(['session', 'queue', 'publisher', 'retained']);
-const STEP = 2000;
+/** A pack ends at this size, so that no table is held in memory twice. */
+const PACK_BYTES = 192 * 1024;
+const FIRST_TABLE_BYTES = 256;
 /** A million new slots a second would take 140 years to get here, so a higher one is damage. */
 const LAST_SLOT = 2 ** 52;
 
@@ -90,18 +89,15 @@ export function pack(table: Table, rows: readonly Row[]): Pack {
 /** All rows, table by table in the order of TABLES. */
 export function* readPacks(db: Database, tables: readonly Table[] = TABLES): Iterable<Pack> {
   for (const table of tables) {
-    const statement = db.prepare(SELECT[table], true);
-    if (!STEPPED.has(table)) {
-      const rows = statement.all([]);
-      for (let i = 0; i < rows.length; i += STEP) yield pack(table, rows.slice(i, i + STEP));
-      continue;
+    let [writer, width] = [new FrameWriter(), 0];
+    for (const row of db.prepare(SELECT[table], true).each([])) {
+      width = row.length;
+      for (const value of row) packValue(writer, value);
+      if (writer.at < PACK_BYTES) continue;
+      yield { table, width, buffer: writer.buffer, bytes: writer.at };
+      writer = new FrameWriter();
     }
-    for (let last = 0; ; ) {
-      const rows = statement.all([last, STEP]);
-      if (rows.length === 0) break;
-      yield pack(table, rows);
-      last = rows[rows.length - 1][0] as number;
-    }
+    if (writer.at > 0) yield { table, width, buffer: writer.buffer, bytes: writer.at };
   }
 }
 
@@ -128,6 +124,24 @@ function deadline(value: Value): number {
   return whole(typeof value === 'number' ? Math.ceil(value) : value);
 }
 
+/** The rows of a pack. Each is valid until the next. */
+function* rowsOf({ buffer, bytes, width }: Omit<Pack, 'table'>): Iterable<Row> {
+  const reader = new FrameReader(buffer, bytes);
+  const row: Row = Array(width).fill(null);
+  while (reader.more) {
+    for (let i = 0; i < width; i++) row[i] = unpackValue(reader);
+    yield row;
+  }
+}
+
+/** Throws RangeError if a value is damaged. */
+function subscriptionOf(row: Row): StoredSubscription {
+  const record = SUBSCRIPTION.restore(row);
+  if (record.asked !== null) return record;
+  const { asked: _, ...subscription } = record;
+  return subscription;
+}
+
 /** A session being assembled. */
 interface Draft {
   readonly session: StoredSession;
@@ -137,11 +151,30 @@ interface Draft {
   will: StoredWill | null;
 }
 
+/**
+ * A session that stands for a state table. As objects, the rows of all tables would take far more memory than their
+ * users need for them. So they stay packed, and are decoded each time that `subscriptions` is read.
+ */
+function tableDraft(session: StoredSession, rows: FrameWriter): Draft {
+  const width = SUBSCRIPTION.columns.length;
+  return {
+    session,
+    get subscriptions(): StoredSubscription[] {
+      return Array.from(rowsOf({ buffer: rows.buffer, bytes: rows.at, width }), subscriptionOf);
+    },
+    queue: null,
+    inbound: [],
+    will: null,
+  };
+}
+
 /** Builds a Restored from packs given in the order of readPacks. */
 export class Restorer {
   /** The slot of each session by client id, and of each other queue by key. */
   readonly slots = new Map<string, number>();
   private readonly drafts = new Map<number, Draft>();
+  /** By slot: the rows of a state table. */
+  private readonly tableRows = new Map<number, FrameWriter>();
   private readonly queues = new Map<string, QueueCursor>();
   private readonly retained: Message[] = [];
   private readonly publishers = new Map<number, Arrival | null>();
@@ -157,10 +190,7 @@ export class Restorer {
   highestSlot = 0;
 
   add(pack: Pack): void {
-    const reader = new FrameReader(pack.buffer, pack.bytes);
-    const row: Row = Array(pack.width).fill(null);
-    while (reader.more) {
-      for (let i = 0; i < row.length; i++) row[i] = unpackValue(reader);
+    for (const row of rowsOf(pack)) {
       try {
         this.row(pack.table, row);
       } catch (error) {
@@ -180,11 +210,9 @@ export class Restorer {
       case 'session':
         this.session(row);
         return;
-      case 'subscription': {
-        const { asked, ...subscription } = SUBSCRIPTION.restore(row);
-        this.draft(row).subscriptions.push(asked === null ? subscription : { ...subscription, asked });
+      case 'subscription':
+        this.subscription(row);
         return;
-      }
       case 'inbound':
         this.draft(row).inbound.push(whole(row[1], 0xffff));
         return;
@@ -214,7 +242,18 @@ export class Restorer {
     this.highestSlot = Math.max(this.highestSlot, id);
     const session = SESSION.restore(row);
     this.slots.set(session.clientId, id);
-    this.drafts.set(id, { session, subscriptions: [], queue: null, inbound: [], will: null });
+    if (session.clientId.startsWith(TABLE_SESSION)) {
+      const rows = new FrameWriter(new ArrayBuffer(FIRST_TABLE_BYTES));
+      this.tableRows.set(id, rows);
+      this.drafts.set(id, tableDraft(session, rows));
+    } else this.drafts.set(id, { session, subscriptions: [], queue: null, inbound: [], will: null });
+  }
+
+  private subscription(row: Row): void {
+    const subscription = subscriptionOf(row);
+    const rows = this.tableRows.get(whole(row[0]));
+    if (rows === undefined) this.draft(row).subscriptions.push(subscription);
+    else for (const value of row) packValue(rows, value);
   }
 
   /** A retained message with its publisher's arrival. Consecutive ones from a publisher share an origin. */

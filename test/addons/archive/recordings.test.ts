@@ -80,6 +80,7 @@ function watching(inner: Database, read: number[]): Database {
       const statement = inner.prepare(sql, reads);
       return {
         run: (values) => statement.run(values),
+        each: (values) => statement.each(values),
         get: (values) => {
           const row = statement.get(values);
           seen(row ?? []);
