@@ -77,6 +77,9 @@ export const PHRASES = {
   nothingTaken: 'its peer has taken nothing for 30 seconds or more: it hangs or is very slow',
   peerSilent: 'the peer is silent: the machine of {peer} does not answer',
   queueFull: 'it is full: see {key}',
+  spareRoom:
+    'the store is more than half full, and these queues hold much of it: {names}. They may lose their oldest ' +
+    'messages if an uplink, a table, a spool or work needs the room; for more room, see {key}',
   absentSessions:
     'absent sessions fill the store ({n} in all, the largest first: {ids}). End one with ' +
     '`tidegate ctl kick ID --session`, or all by lowering mqtt.max_session_expiry; for more room, see {key}',

@@ -72,6 +72,9 @@ export const CHINESE_PHRASES: Readonly<Partial<Record<PhraseId, string>>> = {
   nothingTaken: '对端至少 30 秒没有取走任何消息：它已挂起或处理极慢',
   peerSilent: '对端静默：{peer} 所在的机器没有应答',
   queueFull: '队列已满：请查看 {key}',
+  spareRoom:
+    '存储已用去一半以上，以下队列占用了其中很大一部分：{names}。如果上行桥接、数据表、spool 或任务队列需要这些空间，' +
+    '它们可能丢失最旧的消息；如需更多空间，请查看 {key}',
   absentSessions:
     '离线会话占满了存储（共 {n} 个，最大的是：{ids}）。可用 `tidegate ctl kick ID --session` 结束单个会话，' +
     '或调低 mqtt.max_session_expiry 结束全部；如需更多空间，请查看 {key}',
