@@ -27,6 +27,8 @@ const MOVE_WAIT_MS = 10_000;
 /** The absent sessions that the status names, and how much of their client ids. */
 const NAMED_SESSIONS = 3;
 const NAME_CHARACTERS = 100;
+/** In a store that is half full, the status names those that hold this part of it as spare room. */
+const MUCH_PART = 1 / 16;
 
 const CLIENT = 'client:';
 /** The label of all sessions together. */
@@ -157,7 +159,7 @@ export class QueuesPart implements Part, QueueControl {
             ]),
       ];
     });
-    return [...faults, ...this.sessionFaults];
+    return [...faults, ...this.sessionFaults, ...this.spareRoomFaults()];
   }
 
   stop(): void {
@@ -317,6 +319,20 @@ export class QueuesPart implements Part, QueueControl {
     for (const [bound, { queue, count }] of full) this.logFull(`${CLIENTS} ${bound}`, queue, bound, count);
     // A session at its own limit harms only itself; one at its share shows that room is short for all.
     this.sessionFaults = full.has('share') ? [{ part: `queues.${CLIENTS}`, problem: this.whySessionsAreFull() }] : [];
+  }
+
+  /** Names those that hold much room, well before they or others lose messages for it. */
+  private spareRoomFaults(): Degradation[] {
+    const { journal, queues } = this.broker();
+    const { usedBytes = 0, freeBytes, diskFault = null } = journal;
+    if (usedBytes <= freeBytes || diskFault !== null) return [];
+    const large = queues.spareHolders().filter(({ bytes }) => bytes > (usedBytes + freeBytes) * MUCH_PART);
+    if (large.length === 0) return [];
+    const names = large.slice(0, NAMED_SESSIONS).map(({ name, isDeadLetters }) => {
+      return JSON.stringify(brief(name, NAME_CHARACTERS)) + (isDeadLetters ? ' --dead' : '');
+    });
+    const key = keyOf(CLIENTS, 'share', this.common.metrics.drops.diskLimits);
+    return [{ part: 'queues', problem: phrase('spareRoom', { names: names.join(', '), key }) }];
   }
 
   private whySessionsAreFull(): string {

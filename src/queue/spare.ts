@@ -7,7 +7,8 @@
 //   2. A holder keeps its assured room, all that it has sent, and every dead letter that is not a denial.
 //   3. A message for several queues is stored once. So a holder keeps the messages that a bridge is waiting to send
 //      too, since dropping them would free nothing.
-// A holder is read page by page, and the room is free only after a commit. Hence the head start of MARGIN.
+// A holder is read page by page, and the room is free only after a commit. Hence the head start of MARGIN. If a
+// burst uses up half of that, its publishers are paused until the room is there.
 import { NOT_AUTHORIZED, reasonText } from '../mqtt/reason.ts';
 import { matches } from '../mqtt/topic.ts';
 import type { QueueStore } from '../store/store.ts';
@@ -60,6 +61,8 @@ export class SpareRoom {
   private readonly store: QueueStore | null;
   private readonly named: () => Iterable<QueueContents>;
   private readonly holders = new Map<QueueContents, Search>();
+  /** A holder's `bytesOut` at a commit. The room of what has left since may not be free yet. */
+  private readonly committedOut = new WeakMap<QueueContents, number>();
   /** What the holders can give. It is kept until the end of the tick, so that a burst does not walk them each time. */
   private offeredBytes: number | null = null;
   /** What has been dropped, and is free after the next commit. */
@@ -73,7 +76,9 @@ export class SpareRoom {
 
   /** Call when a stored queue may have begun to hold spare room. */
   add(holder: QueueContents): void {
-    if (!this.holders.has(holder)) this.holders.set(holder, newSearch());
+    if (this.holders.has(holder)) return;
+    this.holders.set(holder, newSearch());
+    this.committedOut.set(holder, holder.totals.bytesOut);
   }
 
   delete(holder: QueueContents): void {
@@ -96,7 +101,8 @@ export class SpareRoom {
   bytesFor(queue: QueueContents): number {
     if (this.holders.size === 0 || this.lackOf(queue) <= 0) return 0;
     if (this.offeredBytes === null) {
-      this.offeredBytes = [...this.holders].reduce((sum, [holder, search]) => sum + this.offerOf(holder, search), 0);
+      this.offeredBytes = this.leavingBytes;
+      for (const [holder, search] of this.holders) this.offeredBytes += this.offerOf(holder, search);
       queueMicrotask(() => {
         this.offeredBytes = null;
       });
@@ -106,7 +112,9 @@ export class SpareRoom {
 
   /** The queue is about to grow. Has room given back if it needs that. */
   claim(queue: QueueContents): void {
-    if (this.state !== 'idle' || this.bytesFor(queue) === 0) return;
+    if (this.state === 'stopped' || this.bytesFor(queue) === 0) return;
+    if (this.lackOf(queue) > this.marginBytes / 2) this.store?.pausePublishers?.(true);
+    if (this.state === 'giving') return;
     this.state = 'giving';
     // A holder's user is called, which must not happen in the middle of routing a message.
     queueMicrotask(() => void this.giveBack(queue));
@@ -116,9 +124,20 @@ export class SpareRoom {
   private lackOf(queue: QueueContents): number {
     const { store } = this;
     if (store === null || !queue.isClaimant || queue.diskFails) return 0;
-    const partBytes = (store.freeBytes + (store.usedBytes ?? 0)) * MARGIN.part;
-    const marginBytes = store.accepting ? Math.min(partBytes, MARGIN.mostBytes) : partBytes;
-    return freeRoomFor(queue.depthBytes) + marginBytes - store.freeBytes;
+    return freeRoomFor(queue.depthBytes) + this.marginBytes - store.freeBytes;
+  }
+
+  private get marginBytes(): number {
+    const { store } = this;
+    const partBytes = ((store?.freeBytes ?? 0) + (store?.usedBytes ?? 0)) * MARGIN.part;
+    return store?.accepting === true ? Math.min(partBytes, MARGIN.mostBytes) : partBytes;
+  }
+
+  /** What the holders' receivers have taken since the last commit here, if that is enough to matter. */
+  private get leavingBytes(): number {
+    let bytes = -this.droppedBytes;
+    for (const holder of this.holders.keys()) bytes += holder.totals.bytesOut - (this.committedOut.get(holder) ?? 0);
+    return bytes > this.marginBytes / 4 ? bytes : 0;
   }
 
   /** The most that a holder may still give. */
@@ -133,19 +152,24 @@ export class SpareRoom {
       const removed: Removal[] = [];
       for (let next = this.nextHolder(); next !== null && this.droppedBytes < wantedBytes; next = this.nextHolder())
         removed.push(await this.searchPage(next[0], next[1], wantedBytes - this.droppedBytes));
-      if (this.droppedBytes === 0) break;
+      if (this.droppedBytes + this.leavingBytes === 0) break;
+      const outs = [...this.holders.keys()].map((holder) => [holder, holder.totals.bytesOut] as const);
       await new Promise<void>((resolve) => this.store?.whenDurable(resolve));
       for (const { lane, sequences } of removed) lane.forgetRemoved(sequences);
+      for (const [holder, bytesOut] of outs) {
+        this.committedOut.set(holder, bytesOut);
+        if (excessOf(holder) <= 0 && holder.totals.bytesOut === bytesOut) this.holders.delete(holder);
+      }
       this.droppedBytes = 0;
     }
     if (this.state === 'giving') this.state = 'idle';
+    this.store?.pausePublishers?.(false);
   }
 
   /** Dead letters come before all others, and otherwise the largest. */
   private nextHolder(): [QueueContents, Search] | null {
     let [best, bestRank]: [[QueueContents, Search] | null, number] = [null, 0];
     for (const [holder, search] of this.state === 'giving' ? this.holders : []) {
-      if (excessOf(holder) <= 0) this.holders.delete(holder);
       const rank = holder.setup.dead === true ? Number.POSITIVE_INFINITY : holder.bytes;
       if (rank > bestRank && this.offerOf(holder, search) > 0) [best, bestRank] = [[holder, search], rank];
     }

@@ -158,6 +158,8 @@ export interface QueueStore {
   readonly canPassThrough?: boolean;
   /** The receiver of a queue has disconnected, so only a commit can make its messages safe. */
   receiverLeft?(key: string): void;
+  /** While this is on, Journal.lag() makes the publishers of stored messages wait, unless the store cannot write. */
+  pausePublishers?(on: boolean): void;
   /** False while QoS>0 messages for durable queues have to be refused: disk full, max_size reached. */
   readonly accepting: boolean;
   /** How much more the store can take. */

@@ -1,8 +1,9 @@
-// Queues without written limits, at real size, on a store that only counts what it is given.
+// The room of queues without written limits, at real size, on a store that only counts what it is given.
+import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { Ledger } from '../../src/base/flow/ledger.ts';
 import { Message } from '../../src/mqtt/message.ts';
-import { limitsOf, newEnvelope, type QueueLimits, type SessionQueue } from '../../src/queue/queue.ts';
+import { limitsOf, newEnvelope, type Queue, type QueueLimits, type SessionQueue } from '../../src/queue/queue.ts';
 import { memoryJournal } from '../../src/store/memory.ts';
 import type { QueueStore } from '../../src/store/store.ts';
 import { testQueues } from '../harness/queues.ts';
@@ -23,9 +24,12 @@ function rig(storeBytes: number, budget = 256 * MB) {
   const ledger = new Ledger();
   ledger.spareLimit = budget / 2;
   const used = (): number => [...sessions, ...queues.all()].reduce((sum, queue) => sum + queue.depthBytes, 0);
+  const disk = { isFull: false };
   const store: QueueStore = Object.create(memoryJournal(), {
+    accepting: { get: () => !disk.isFull },
+    diskFault: { get: () => (disk.isFull ? 'the disk is nearly full' : null) },
     usedBytes: { get: used },
-    freeBytes: { get: () => storeBytes - used() },
+    freeBytes: { get: () => (disk.isFull ? 0 : storeBytes - used()) },
   });
   const { queues } = testQueues({ store: storeBytes > 0 ? store : undefined, budget, ledger });
   const account = { bookMemory: ({ bytes }: Message, sign: number) => ledger.add('queued', sign * bytes), count() {} };
@@ -33,6 +37,8 @@ function rig(storeBytes: number, budget = 256 * MB) {
     queue.append(new Message('t', PAYLOAD, 1, false, null, 0, ORIGIN), newEnvelope(1));
   return {
     used,
+    disk,
+    named: (name: string, limits: Partial<QueueLimits> = {}) => queues.open(name, limitsOf(null, limits)),
     ledger,
     append,
     session(online = false, limits = UNWRITTEN): SessionQueue {
@@ -56,10 +62,72 @@ function rig(storeBytes: number, budget = 256 * MB) {
   };
 }
 
+type Rig = ReturnType<typeof rig>;
+type Fillable = Queue & Pick<SessionQueue, 'isFull'>;
+
+/** Fills the queues in step. Returns the size of the first in MB, and what it does with the next message. */
+function filled({ append }: Rig, queues: readonly Fillable[], each = (): void => {}): [string, string] {
+  const [first] = queues;
+  for (; first.accepting && !first.isFull(first.bytes / first.length || 1); each()) queues.forEach(append);
+  const drops = `drops the ${first.limits.overflow === 'drop_oldest' ? 'oldest' : 'newest'}`;
+  return [String(Math.round(first.bytes / MB)), first.accepting ? drops : 'refuses'];
+}
+
+function acknowledgingNowAndThen(queue: Queue): () => void {
+  let offered = 0;
+  return () => {
+    const entry = ++offered % 1000 === 0 ? queue.take() : null;
+    if (entry !== null) queue.done(entry);
+  };
+}
+
+/** By the first cell of a row in the manual. */
+const ROWS: Record<string, (it: Rig) => [string, string]> = {
+  'an uplink, a table or the webhook': (it) => filled(it, [it.named('mqtt:up')]),
+  'a second one, beside a full one'(it) {
+    filled(it, [it.named('mqtt:up')]);
+    return filled(it, [it.named('table:t')]);
+  },
+  '`work`': (it) => filled(it, [it.named('nng:req:w', { overflow: 'block', atShare: 'refuse' })]),
+  'a connected session'(it) {
+    const slow = it.session(true);
+    return filled(it, [slow], acknowledgingNowAndThen(slow));
+  },
+  'a connected session that acknowledges nothing': (it) => filled(it, [it.session(true)]),
+  'an absent session': (it) => filled(it, [it.session()]),
+  'an absent session in a store that is a quarter full'(it) {
+    it.outage(256 * MB);
+    return filled(it, [it.session()]);
+  },
+  'each of 30 absent sessions'(it) {
+    const sessions = Array.from({ length: 30 }, () => it.session());
+    return filled(it, sessions);
+  },
+  'a `push` or `pair` whose peer is away': (it) =>
+    filled(it, [it.named('nng:push:p', { assured: { count: Number.POSITIVE_INFINITY, bytes: 4 * MB } })]),
+  'a session whose two limits are 0': (it) => filled(it, [it.session(false, limitsOf(null, { atShare: 'refuse' }))]),
+  'a connected session in memory': (it) => filled(it, [it.session(true)]),
+  'an absent session in memory'(it) {
+    it.ledger.readSlack = () => it.ledger.waitingBytes;
+    return filled(it, [it.session()]);
+  },
+};
+
+test('each row of the table in the manual holds', () => {
+  const manual = readFileSync(new URL('../../docs/concepts/queues.md', import.meta.url), 'utf8');
+  const lines = /^\| the queue of .*\n.*\n((?:\|.*\n)+)/m.exec(manual)?.[1].trim().split('\n') ?? [];
+  const stated = lines.map((line) => line.slice(2, -2).split(' | ')).map(([name, , mb, then]) => [name, mb, then]);
+  const found = Object.entries(ROWS).map(([name, run]) => [name, ...run(rig(name.endsWith('memory') ? 0 : 1024 * MB))]);
+  expect(found).toEqual(stated);
+});
+
 describe('in a store of 1 GB', () => {
-  test('an absent session keeps everything until it is a quarter full, and the next one 16 MB', () => {
-    const { session, fill } = rig(1024 * MB);
-    expect([fill([session()]), fill([session()])]).toEqual([256, 16]);
+  test('a session on spare room drops nothing because another program has filled the disk', () => {
+    const { session, append, disk } = rig(1024 * MB);
+    const queue = session(true);
+    while (queue.bytes < 32 * MB) append(queue);
+    disk.isFull = true;
+    expect([queue.fullBy, append(queue)]).toEqual([null, 'refused']);
   });
 
   test('an absent session keeps 16 MB beside a long outage, or beside a subscriber that is far behind', () => {
@@ -86,11 +154,7 @@ describe('in a store of 1 GB', () => {
   test('a subscriber that acknowledges now and then has its share, and is then shown as full', () => {
     const { session, fill } = rig(1024 * MB);
     const slow = session(true);
-    let offered = 0;
-    const acknowledge = (): void => {
-      const entry = ++offered % 1000 === 0 ? slow.take() : null;
-      if (entry !== null) slow.done(entry);
-    };
+    const acknowledge = acknowledgingNowAndThen(slow);
     expect([fill([slow], acknowledge), slow.fullBy, slow.atShare]).toEqual([877, 'share', 'overflow']);
   });
 

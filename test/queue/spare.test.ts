@@ -20,10 +20,10 @@ const UNWRITTEN = limitsOf(null, {
   isPooled: true,
 });
 
-async function setUp() {
+async function setUp(budget = 4 * MB) {
   const [clock, path] = [new FakeClock(), storePath()];
   const { journal } = testJournal(path, { maxSize: 16 * MB, clock: storeClock(clock) });
-  const { queues } = testQueues({ clock, store: journal, budget: 4 * MB });
+  const { queues } = testQueues({ clock, store: journal, budget });
   await journal.load();
   onTestFinished(async () => {
     queues.stop();
@@ -134,6 +134,17 @@ test('a session gives up what only it has, behind messages that the uplink has t
   mixed.online = false;
   await publish(OUTAGE - 1200, { up: [uplink] });
   expect([uplink.length, (await numbersIn(mixed)).slice(0, 1000)]).toEqual([OUTAGE, range(1, 1000)]);
+});
+
+test('the room of what a subscriber has just taken counts, although the store has not freed it yet', async () => {
+  const { session, bridge, publish } = await setUp(64 * MB);
+  const [quick, uplink] = [session('s', true), bridge('mqtt:up', 'up')];
+  await publish(4000, { other: [quick] });
+  await publish(7000, { up: [uplink] });
+  for (let entry = quick.take(); entry !== null; entry = quick.take()) quick.done(entry);
+  for (let i = 0; i < 3000; i++) uplink.append(message('up', ''.padEnd(1024)), newEnvelope(1));
+  await publish(BURST, { up: [uplink] });
+  expect([quick.length, uplink.totals.dropped]).toEqual([0, 0]);
 });
 
 test('a session with written limits gives nothing back', async () => {

@@ -133,6 +133,7 @@ export class Committer {
   private stalled: { readonly call: () => void; readonly orFailed?: boolean }[] = [];
   /** Writes that have failed in a row. */
   private failures = 0;
+  private isPausing = false;
   /** Set while publishers are paused. */
   private lagging: { readonly over: Promise<void>; readonly end: () => void } | null = null;
   /**
@@ -386,7 +387,7 @@ export class Committer {
 
   /** Journal.lag(): while the writer is far behind, returns a promise that publishers wait for. */
   lag(): Promise<void> | null {
-    if (this.pendingBytes <= LAG_BYTES || this.state !== 'running') return null;
+    if (!this.lags) return null;
     if (this.lagging === null) {
       let end = (): void => {};
       const over = new Promise<void>((resolve) => {
@@ -397,8 +398,18 @@ export class Committer {
     return this.lagging.over;
   }
 
+  /** QueueStore.pausePublishers(). */
+  pausePublishers(on: boolean): void {
+    this.isPausing = on;
+    this.endLag();
+  }
+
+  private get lags(): boolean {
+    return (this.pendingBytes > LAG_BYTES || this.isPausing) && this.state === 'running';
+  }
+
   private endLag(): void {
-    if (this.lagging === null || (this.pendingBytes > LAG_BYTES && this.state === 'running')) return;
+    if (this.lagging === null || this.lags) return;
     this.lagging.end();
     this.lagging = null;
   }

@@ -335,6 +335,10 @@ export class DurableJournal implements Journal {
     this.committer.log.join();
   }
 
+  pausePublishers(on: boolean): void {
+    this.committer.pausePublishers(on);
+  }
+
   lag(): Promise<void> | null {
     return this.committer.lag();
   }
