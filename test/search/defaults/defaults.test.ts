@@ -2,7 +2,7 @@
 import { afterAll, expect, test } from 'vitest';
 import { gatewayProgram } from '../../harness/kill-gateway.ts';
 import { rounds } from '../../harness/rounds.ts';
-import { Account } from './judge.ts';
+import { Account, excuseOutage } from './judge.ts';
 import { play } from './play.ts';
 import { drawScene, type Scene } from './scene.ts';
 
@@ -45,6 +45,28 @@ test.for<[string, Scene]>([
   ],
 ])('%s', async ([, scene]) => {
   expect(await play(program, scene)).toMatchObject({ excused: 0, complaints: [] });
+});
+
+test('an outage gets the room of an abandoned session, and what that loses is counted', async () => {
+  const outcome = await play(program, {
+    hasStore: true,
+    roomBytes: 16 * 1024 * 1024,
+    receivers: ['uplink', 'abandoned'],
+    steps: [
+      { kind: 'leave', receiver: 'abandoned' },
+      { kind: 'crowd', receiver: 'abandoned', count: 6000, bytes: 500 },
+      { kind: 'leave', receiver: 'uplink' },
+      { kind: 'burst', source: 'device', count: 3100, bytes: 4000 },
+    ],
+  });
+  expect([outcome.complaints, outcome.excused > 0]).toEqual([[], true]);
+});
+
+test('the judge excuses only the oldest messages of an uplink that exceed its share', () => {
+  const uplink = new Account('uplink', true);
+  for (let n = 1; n <= 20; n++) uplink.owe(`a-${n}`, 1000 - 150, false);
+  excuseOutage(uplink, [], { hasStore: true, roomBytes: 16_000, receivers: ['uplink'], steps: [] });
+  expect(uplink.complaints()).toEqual(['uplink lost 13 messages, the first a-8']);
 });
 
 test('the judge complains of a loss that is not excused, and of a step back', () => {

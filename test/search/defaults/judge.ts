@@ -1,4 +1,5 @@
-// What a receiver is owed and has got. It may miss a message only if so much has waited for it that room was short.
+// What a receiver is owed and has got. It may miss messages only if so much has waited that room was short, and only as
+// many as did not fit.
 import { loadConfig } from '../../../src/config/load.ts';
 import { sessionLimits } from '../../../src/gateway/options.ts';
 import type { Scene } from './scene.ts';
@@ -9,6 +10,10 @@ const { config } = loadConfig({ text: { text: '', dialect: 'hocon' }, env: {}, c
 const DEFAULT_BYTES = { store: config.persistence.maxSize, memory: sessionLimits(config).memoryBudget } as const;
 /** An absent receiver has a quarter of the room, less what is kept free for newcomers. */
 const USABLE_PART = (1 / 4) * (3 / 4);
+/** An uplink has 7/8 of the store, less what the store needs for itself. */
+const UPLINK_PART = 13 / 16;
+/** What a session keeps however much an uplink needs its room. */
+const ASSURED_COUNT = 1024;
 
 /** A payload is "<source>-<number>", and then dots. */
 export function idOf(payload: string): string {
@@ -44,9 +49,15 @@ export class Account {
     if (isExcused) this.excused.add(id);
   }
 
-  /** Room may get short, and its queue then drops the oldest messages. */
-  excuseAll(): void {
-    for (const id of this.missing.keys()) this.excused.add(id);
+  /** Its queue may have dropped this many of its oldest messages. */
+  excuseOldest(count: number): void {
+    let left = Math.ceil(count);
+    for (const id of this.missing.keys()) if (!this.excused.has(id) && left-- > 0) this.excused.add(id);
+  }
+
+  /** An uplink may have needed its room. Which messages it had then is unknown, since it drops new ones too. */
+  excuseSpare(): void {
+    if (this.missing.size > ASSURED_COUNT) this.excuseOldest(this.missing.size);
   }
 
   /** A repeat counts for nothing. */
@@ -65,10 +76,18 @@ export class Account {
     return [...losses, ...this.disorders.slice(0, 3)];
   }
 
-  weight(overheadBytes: number): number {
-    let bytes = 0;
-    for (const size of this.missing.values()) bytes += size + overheadBytes;
-    return bytes;
+  /** @param mostCount only the largest messages count */
+  weight(overheadBytes: number, mostCount = this.missing.size): number {
+    const sizes = [...this.missing.values()].sort((a, b) => b - a).slice(0, mostCount);
+    return sizes.reduce((bytes, size) => bytes + size + overheadBytes, 0);
+  }
+
+  /** How many of the oldest messages that are not excused must go, for the rest to take at most `roomBytes`. */
+  excessOver(roomBytes: number, overheadBytes: number): number {
+    const sizes = this.lost().map((id) => (this.missing.get(id) ?? 0) + overheadBytes);
+    let [count, bytes] = [0, sizes.reduce((sum, size) => sum + size, 0)];
+    while (bytes > roomBytes && count < sizes.length) bytes -= sizes[count++];
+    return count;
   }
 
   private lost(): string[] {
@@ -88,4 +107,15 @@ export function roomFor(bytes: number, scene: Scene, accounts: readonly Account[
     return (USABLE_PART * roomBytes - usedBytes) / (holders.length * (bytes + OVERHEAD_BYTES[place]));
   });
   return Math.min(...counts);
+}
+
+/** Call after a burst into a store. The uplink has its share, whatever the others hold beyond their assured room. */
+export function excuseOutage(uplink: Account, others: readonly Account[], scene: Scene): void {
+  const { store: overheadBytes } = OVERHEAD_BYTES;
+  const storeBytes = scene.roomBytes ?? DEFAULT_BYTES.store;
+  const weigh = (mostCount?: number): number =>
+    others.reduce((sum, account) => sum + account.weight(overheadBytes, mostCount), 0);
+  if (uplink.weight(overheadBytes) > UPLINK_PART * (storeBytes - weigh()) - storeBytes / 16)
+    for (const account of others) account.excuseSpare();
+  uplink.excuseOldest(uplink.excessOver(UPLINK_PART * (storeBytes - weigh(ASSURED_COUNT)), overheadBytes));
 }

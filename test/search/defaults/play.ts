@@ -1,16 +1,19 @@
 // Plays a scene on a gateway in a child process, and returns the judge's complaints.
 import { rmSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { errorText } from '../../../src/base/errors.ts';
 import { KillGateway, type Program } from '../../harness/kill-gateway.ts';
 import { poll } from '../../harness/wait.ts';
-import { Account, roomFor } from './judge.ts';
+import { Account, excuseOutage, roomFor } from './judge.ts';
 import { FAR_ENDS, type FarEnd } from './receivers.ts';
-import type { ReceiverKind, Scene, SourceKind, Step } from './scene.ts';
-import { MAKE_SOURCE, type Source } from './sources.ts';
+import { HOLDERS, type HolderKind, type ReceiverKind, type Scene, type SourceKind, type Step } from './scene.ts';
+import { MAKE_SOURCE, publishAll, type Source } from './sources.ts';
 
 /** Longer than a receiver's pause between two attempts. */
 const PATIENCE_MS = 45_000;
 const QUIET_MS = 1000;
+/** The reasons under which the gateway counts what has found no room. */
+const NO_ROOM = ['queue-full', 'evicted', 'store-full'];
 
 interface Party {
   readonly end: FarEnd;
@@ -22,17 +25,22 @@ export interface Outcome {
   readonly sent: number;
   /** Messages that a receiver has missed while room was short. */
   readonly excused: number;
+  /** What the gateway has counted as dropped for want of room. */
+  readonly counted: number;
   readonly complaints: string[];
 }
 
 function confOf({ hasStore, roomBytes }: Scene): string {
   const room =
     roomBytes === undefined ? '' : `${hasStore ? 'persistence.max_size' : 'mqtt.memory_budget'} = ${roomBytes}`;
-  return `listeners.tcp.bind = "127.0.0.1:0"\n${hasStore ? 'persistence.path = "{dir}/t.db"' : ''}\n${room}`;
+  return `listeners.tcp.bind = "127.0.0.1:0", http_server { ip_addr = "127.0.0.1", port = 0 }\n${hasStore ? 'persistence.path = "{dir}/t.db"' : ''}\n${room}`;
 }
 
 class Stage {
   sent = 0;
+  /** The drops of the runs that have ended. */
+  counted = 0;
+  private api = '';
   readonly parties = new Map<ReceiverKind, Party>();
   private readonly sources = new Map<SourceKind, Source>();
   private readonly scene: Scene;
@@ -57,11 +65,45 @@ class Stage {
         sources.set(step.source, await MAKE_SOURCE[step.source]());
     const ends = [...parties.values()].map(({ end }) => end);
     gateway.conf = [confOf(scene), ...[...ends, ...sources.values()].map(({ conf }) => conf)].join('\n');
-    await gateway.start();
+    await this.start();
     for (const party of parties.values()) await this.arrive(party);
     for (const step of scene.steps) await this.take(step);
     for (const party of parties.values()) await this.arrive(party);
     for (const party of parties.values()) await this.settle(party);
+    await this.compareDrops();
+  }
+
+  /** Whatever is missing must have been counted, and nothing else. */
+  private async compareDrops(): Promise<void> {
+    const { parties, scene } = this;
+    const missing = (): number => [...parties.values()].reduce((sum, { account }) => sum + account.missingCount, 0);
+    this.counted += await this.drops();
+    await poll(() => missing() <= this.counted, { patienceMs: this.patienceMs, progress: missing, everyMs: 50 });
+    // A kill can bring back what was dropped.
+    const mayExceed = scene.steps.some(({ kind }) => kind === 'kill');
+    if (missing() > this.counted || (missing() < this.counted && !mayExceed))
+      throw new Error(`${missing()} messages are missing, and ${this.counted} are counted as dropped`);
+  }
+
+  private async start(): Promise<void> {
+    await this.gateway.start();
+    const port = /GW-READY.*"http":"127\.0\.0\.1:(\d+)"/.exec(this.gateway.log)?.[1];
+    this.api = `http://127.0.0.1:${port}/api/v4`;
+  }
+
+  private async get<Row>(path: string): Promise<Row[]> {
+    const response = await fetch(this.api + path, { headers: { connection: 'close' } });
+    return ((await response.json()) as { data: Row[] }).data;
+  }
+
+  /** The drops of this run. A queue drops its oldest messages in the background, so it waits for that to end. */
+  private async drops(): Promise<number> {
+    for (let before = -1; ; await sleep(this.scene.roomBytes === undefined ? 0 : QUIET_MS)) {
+      const rows = await this.get<{ reason: string; count: number; kept: number }>('/drops/reasons');
+      const count = rows.reduce((sum, row) => sum + (NO_ROOM.includes(row.reason) ? row.count - row.kept : 0), 0);
+      if (count === before) return count;
+      before = count;
+    }
   }
 
   async clear(): Promise<void> {
@@ -76,6 +118,7 @@ class Stage {
 
   private async take(step: Step): Promise<void> {
     if (step.kind === 'burst') return this.burst(step.source, step.count, step.bytes);
+    if (step.kind === 'crowd') return this.crowd(step.receiver, step.count, step.bytes);
     if (!('receiver' in step)) return this.restart(step.kind);
     const party = this.parties.get(step.receiver) as Party;
     if (step.kind === 'leave') return this.leave(party);
@@ -93,22 +136,48 @@ class Stage {
       parties.map(({ account }) => account),
     );
     const ids = Array.from({ length: count }, () => `${source}-${++this.sent}`);
-    for (const { end, account, state } of parties)
-      if (state !== 'away' || end.isVolatile !== true)
-        for (const [i, id] of ids.entries()) account.owe(id, bytes, i >= fitting);
-    if (count > fitting && this.scene.hasStore)
-      for (const { end, account } of parties) if (end.evicts) account.excuseAll();
+    const uplink = this.scene.hasStore ? this.parties.get('uplink')?.account : undefined;
+    for (const [kind, { end, account, state }] of this.parties)
+      if (!HOLDERS.some((holder) => holder === kind) && (state !== 'away' || end.isVolatile !== true))
+        for (const [i, id] of ids.entries()) account.owe(id, bytes, i >= fitting && account !== uplink);
+    // With a store, only the subscriber without a session keeps its messages in memory.
+    const stored = parties.filter(({ end, account }) => account !== uplink && end.isVolatile !== true);
+    if (uplink !== undefined)
+      excuseOutage(
+        uplink,
+        stored.map(({ account }) => account),
+        this.scene,
+      );
     await this.sources.get(source)?.send(
       ids.map((id) => id.padEnd(bytes, '.')),
       this.gateway,
     );
   }
 
+  /** Fills the spare room of a holder. */
+  private async crowd(kind: HolderKind, count: number, bytes: number): Promise<void> {
+    const { gateway, parties } = this;
+    const ids = Array.from({ length: count }, () => `side-${++this.sent}`);
+    const payloads = ids.map((id) => id.padEnd(bytes, '.'));
+    if (kind !== 'denied') {
+      // It loses its newest messages when its spare room ends, and its oldest when it gives that back.
+      for (const id of ids) parties.get(kind)?.account.owe(id, bytes, true);
+      return publishAll(gateway.port, `side/${kind}`, payloads);
+    }
+    await publishAll(gateway.port, 'side/denied', payloads);
+    // A message becomes a dead letter only while the remote takes others.
+    const waiting = async (): Promise<number> =>
+      (await this.get<{ name: string; messages: number }>('/queues')).find(({ name }) => name === 'mqtt:denying')
+        ?.messages ?? 0;
+    while ((await waiting()) > 0) await publishAll(gateway.port, 'side/allowed', payloads.slice(0, 100));
+  }
+
   private async restart(kind: 'stop' | 'kill'): Promise<void> {
     const present = [...this.parties.values()].filter(({ state }) => state !== 'away');
     for (const party of present) if (party.end.isVolatile === true) await this.leave(party);
+    this.counted += await this.drops();
     await this.gateway[kind]();
-    await this.gateway.start();
+    await this.start();
     for (const party of present) await this.arrive(party);
   }
 
@@ -151,5 +220,5 @@ export async function play(program: Program, scene: Scene, patienceMs = PATIENCE
   const complaints = [...failures, ...accounts.flatMap((account) => account.complaints())];
   const excused = accounts.reduce((sum, account) => sum + (account.isSettled ? account.missingCount : 0), 0);
   await stage.clear();
-  return { sent: stage.sent, excused, complaints };
+  return { sent: stage.sent, excused, counted: stage.counted, complaints };
 }

@@ -1,4 +1,4 @@
-// Each kind of receiver: the keys that it needs, and its far end. All take the topics in/#.
+// Each kind of receiver: the keys that it needs, and its far end. All but the holders take the topics in/#.
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { createServer as createHttpServer } from 'node:http';
@@ -22,8 +22,6 @@ export interface FarEnd {
   /** It loses the frames in its socket when it leaves. */
   readonly leavesLossy?: boolean;
   readonly isUnordered?: boolean;
-  /** At its share of the store, its queue drops the oldest messages. */
-  readonly evicts?: boolean;
   /** Connects unless it is connected, and reads on. */
   arrive(place: Place): Promise<void>;
   leave(): Promise<void>;
@@ -34,6 +32,8 @@ export interface FarEnd {
   close?(): void;
 }
 
+const CRAWL_MS = 50;
+
 type Got = (payload: string) => void;
 
 export async function portOf(server: Server): Promise<number> {
@@ -41,12 +41,22 @@ export async function portOf(server: Server): Promise<number> {
   return (server.address() as AddressInfo).port;
 }
 
-function subscriber(got: Got, clientId: string, filter: string, version: 4 | 5, isKept: boolean): FarEnd {
+/** @param crawls while it is paused, it still reads now and then */
+function subscriber(
+  got: Got,
+  clientId: string,
+  filter: string,
+  version: 4 | 5,
+  isKept: boolean,
+  crawls = false,
+): FarEnd {
   let client: TestClient | null = null;
+  let crawling: NodeJS.Timeout | undefined;
   return {
     conf: '',
     isVolatile: !isKept,
     async arrive({ port }) {
+      clearInterval(crawling);
       client?.stream.resume();
       if (client?.open && (await client.ping())) return;
       client = new TestClient(port, {
@@ -59,7 +69,11 @@ function subscriber(got: Got, clientId: string, filter: string, version: 4 | 5, 
       if (answer.includes('new')) await client.subscribe(filter);
     },
     leave: async () => client?.destroy(),
-    pause: () => client?.stream.pause(),
+    pause() {
+      client?.stream.pause();
+      if (crawls) crawling = setInterval(() => client?.stream.read(), CRAWL_MS);
+    },
+    close: () => clearInterval(crawling),
   };
 }
 
@@ -81,7 +95,6 @@ async function uplink(got: Got): Promise<FarEnd> {
   const port = await portOf(server);
   return {
     conf: `bridges.mqtt.up { server = "mqtt-tcp://127.0.0.1:${port}", forwards = [{ local_topic = "in/#" }] }`,
-    evicts: true,
     async arrive() {
       isThere = true;
       for (const socket of sockets) socket.resume();
@@ -97,10 +110,37 @@ async function uplink(got: Got): Promise<FarEnd> {
   };
 }
 
+/** A remote that denies the topic of its holder, and takes another. */
+async function denying(): Promise<FarEnd> {
+  const server = createServer((socket) => {
+    const remote: TestClient = new TestClient(socket, {
+      manual: true,
+      onPacket(packet) {
+        if (packet.cmd === 'connect') remote.send({ cmd: 'connack', sessionPresent: false, reasonCode: 0 });
+        else if (packet.cmd === 'pingreq') remote.send({ cmd: 'pingresp' });
+        else if (packet.cmd === 'publish')
+          remote.send({
+            cmd: 'puback',
+            messageId: packet.messageId,
+            reasonCode: packet.topic.endsWith('denied') ? 0x87 : 0,
+          });
+      },
+    });
+  });
+  return {
+    conf: `bridges.mqtt.denying { server = "mqtt-tcp://127.0.0.1:${await portOf(server)}", proto_ver = 5
+      forwards = [{ local_topic = "side/denied" }, { local_topic = "side/allowed" }] }`,
+    arrive: async () => {},
+    leave: async () => {},
+    close: () => server.close(),
+  };
+}
+
 function nngPeer<P extends 'rep0' | 'pull0'>(
   pattern: P,
   conf: string,
   read: (socket: NngSocket<P>) => Promise<void>,
+  file: string = pattern,
 ): FarEnd {
   let socket: NngSocket<P> | null = null;
   return {
@@ -109,7 +149,7 @@ function nngPeer<P extends 'rep0' | 'pull0'>(
     isUnordered: pattern === 'rep0',
     async arrive({ folder }) {
       if (socket !== null) return;
-      socket = await dial(pattern, `ipc://${folder}/${pattern}`);
+      socket = await dial(pattern, `ipc://${folder}/${file}`);
       void read(socket);
     },
     async leave() {
@@ -162,16 +202,26 @@ const WORK = 'bridges.nng.req.w { enable = true, req_url = "ipc://{dir}/rep0", w
 const SPOOL = `bridges.nng.push.p { enable = true, push_url = "ipc://{dir}/pull0", spool = 1GB
   forwards = [{ local_topic = "in/#", frame = payload }] }`;
 
+const PUSH = `bridges.nng.push.plain { enable = true, push_url = "ipc://{dir}/plain"
+  forwards = [{ local_topic = "in/#", frame = payload }] }`;
+
+function reading(got: Got): (socket: NngSocket<'pull0'>) => Promise<void> {
+  return async (socket) => {
+    for await (const frame of socket) got(`${frame}`);
+  };
+}
+
 export const FAR_ENDS: Readonly<Record<ReceiverKind, (got: Got) => FarEnd | Promise<FarEnd>>> = {
   subscriber: (got) => subscriber(got, 'subscriber', 'in/#', 5, false),
   session: (got) => subscriber(got, 'session', 'in/#', 4, true),
   group: (got) => subscriber(got, 'member', '$share/g/in/#', 5, true),
   uplink,
   worker: (got) => nngPeer('rep0', WORK, (socket) => socket.serve((frame) => got(`${frame}`))),
-  spool: (got) =>
-    nngPeer('pull0', SPOOL, async (socket) => {
-      for await (const frame of socket) got(`${frame}`);
-    }),
+  spool: (got) => nngPeer('pull0', SPOOL, reading(got)),
+  push: (got) => nngPeer('pull0', PUSH, reading(got), 'plain'),
+  slow: (got) => subscriber(got, 'slow', 'side/slow', 5, true, true),
+  abandoned: (got) => subscriber(got, 'abandoned', 'side/abandoned', 4, true),
+  denied: denying,
   webhook,
   table,
 };

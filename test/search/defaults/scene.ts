@@ -5,10 +5,14 @@ import { Random } from '../../harness/random.ts';
 export const SOURCES = ['device', 'each', 'box', 'remote', 'rep', 'pull', 'sub'] as const;
 export const RECEIVERS = ['subscriber', 'session', 'group', 'uplink', 'worker', 'spool', 'webhook', 'table'] as const;
 export type SourceKind = (typeof SOURCES)[number];
-export type ReceiverKind = (typeof RECEIVERS)[number];
+/** These hold spare room, and take the topic side/<kind> only. */
+export const HOLDERS = ['slow', 'abandoned', 'denied'] as const;
+export type HolderKind = (typeof HOLDERS)[number];
+export type ReceiverKind = (typeof RECEIVERS)[number] | HolderKind | 'push';
 
 export type Step =
   | { readonly kind: 'burst'; readonly source: SourceKind; readonly count: number; readonly bytes: number }
+  | { readonly kind: 'crowd'; readonly receiver: HolderKind; readonly count: number; readonly bytes: number }
   | { readonly kind: 'leave' | 'pause' | 'return'; readonly receiver: ReceiverKind }
   | { readonly kind: 'stop' | 'kill' };
 
@@ -24,12 +28,33 @@ export interface Scene {
 const DROPPERS: readonly ReceiverKind[] = ['subscriber', 'session', 'group', 'uplink'];
 const SMALL_ROOM_BYTES = 16 * 1024 * 1024;
 
+/** Some holders take much of a small store. Then the uplink is away for up to a little more than its share. */
+function drawOutage(seed: number): Scene {
+  const random = new Random(seed);
+  const holders = [...new Set([random.pick(HOLDERS), random.pick(HOLDERS)])];
+  const steps: Step[] = holders.flatMap((receiver): Step[] => [
+    { kind: receiver === 'slow' ? 'pause' : receiver === 'abandoned' ? 'leave' : 'return', receiver },
+    { kind: 'crowd', receiver, count: random.pick([6000, 12_000]), bytes: 500 },
+  ]);
+  steps.push({ kind: 'leave', receiver: 'uplink' });
+  const bytes = random.pick([1000, 4000]);
+  const count = Math.floor((random.pick([0.3, 0.35, 0.5]) * SMALL_ROOM_BYTES) / bytes);
+  for (let half = 0; half < 2; half++) {
+    steps.push({ kind: 'burst', source: random.pick(['device', 'box', 'remote']), count, bytes });
+    if (random.below(4) === 0) steps.push({ kind: random.pick(['stop', 'kill']) });
+  }
+  return { hasStore: true, roomBytes: SMALL_ROOM_BYTES, receivers: ['uplink', ...holders], steps };
+}
+
 /** @param mostCount the longest burst */
 export function drawScene(seed: number, mostCount: number): Scene {
+  if (seed % 4 === 0) return drawOutage(seed);
   const random = new Random(seed);
   const hasStore = random.below(3) > 0;
   const isSmall = random.below(5) === 0;
-  const receivers = [...new Set([0, 1, 2].map(() => random.pick(isSmall ? DROPPERS : RECEIVERS)))];
+  const receivers: ReceiverKind[] = [...new Set([0, 1, 2].map(() => random.pick(isSmall ? DROPPERS : RECEIVERS)))];
+  // A push without a spool keeps its messages only in a store.
+  if (hasStore && !isSmall && seed % 3 === 0) receivers.push('push');
   const steps: Step[] = [];
   for (let round = 0; round < 3; round++) {
     for (const receiver of receivers) steps.push({ kind: random.pick(['leave', 'pause', 'return']), receiver });
