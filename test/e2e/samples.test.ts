@@ -1,7 +1,9 @@
 // The programs of etc/examples with their configurations, their simulated devices and the real libraries.
+import { existsSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { PROBATION_MS } from '../../src/bridge/nng/link.ts';
 import { DRAFTS } from '../../src/cli/init/drafts.ts';
+import { freePort } from '../harness/port.ts';
 import { BAD_PAYLOADS, burstOf, hasNanomsg, LANGUAGES, SampleSite, sampleText } from '../harness/samples.ts';
 import { benchLimit } from '../harness/timing.ts';
 
@@ -78,6 +80,10 @@ while judged < 100:
         running -= 1
         judged += os.wait()[1] == 0
 `;
+
+const DEBIAN_MODULES = '/usr/lib/python3/dist-packages';
+/** The Python that has pynng need not be Debian's. */
+const WITH_DEBIAN_MODULES = `import sys; sys.path.append("${DEBIAN_MODULES}")\n`;
 
 /** Hides what paho 2 has added. */
 const PAHO_1 = `
@@ -207,12 +213,42 @@ with pynng.Rep0(dial="ipc:///tmp/tidegate-average.ipc", block_on_dial=False) as 
     benchLimit(three.ms, one.ms / 2.5);
   });
 
-  test.each(['average/machines', 'ask/meter', 'camera/cameras', 'state/machines', 'vibration/sensor'])(
+  test.each(['average/machines', 'ask/meter', 'binary/sensor', 'camera/cameras', 'state/machines', 'vibration/sensor'])(
     '%s.py connects with the interface of paho 1',
     async (name) => {
       const site = await SampleSite.start('listeners.tcp.bind = "127.0.0.1:1883", persistence.enable = false');
       site.runText('.py', PAHO_1 + sampleText(`${name}.py`));
       await expect.poll(() => [...site.gateway.gateway.broker.clients()].length, SOON).toBe(2);
+    },
+  );
+
+  test('the decoder turns packed readings into JSON, and skips bad payloads', async () => {
+    const site = await siteOf('binary');
+    const results = await site.watch('climate/freezer');
+    await site.burst('packed/bad', BAD_PAYLOADS);
+    site.run('binary/sensor.py');
+    site.run('binary/decoder.py');
+    await expect.poll(() => results.length, SOON).toBeGreaterThan(0);
+    expect(JSON.parse(results[0].text)).toEqual({ temperature: -18.5, humidity: 64, battery: 2.987 });
+  });
+
+  test.skipIf(!existsSync(`${DEBIAN_MODULES}/pymodbus`))(
+    'the poller publishes the values of a meter that comes late, and again after it was away (needs python3-pymodbus)',
+    async () => {
+      const site = await siteOf('modbus');
+      const readings = await site.watch('meter/m1');
+      const port = String(await freePort());
+      const run = (name: string) =>
+        site.runText('.py', WITH_DEBIAN_MODULES + sampleText(`modbus/${name}.py`).replace('5020', port));
+      const poller = run('poller');
+      for (let round = 0; round < 2; round++) {
+        await expect.poll(() => poller.lines.at(-1), SOON).toMatch(/^[^{]/);
+        const meter = run('meter');
+        await expect.poll(() => poller.lines.at(-1), SOON).toBe('{"ok":true}');
+        meter.child.kill('SIGKILL');
+      }
+      await expect.poll(() => readings.length, SOON).toBeGreaterThan(1);
+      expect(JSON.parse(readings[0].text)).toEqual({ power: 3200.5, energy: 1520.25 });
     },
   );
 

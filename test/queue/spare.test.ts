@@ -144,7 +144,7 @@ test('the room of what a subscriber has just taken counts, although the store ha
   for (let entry = quick.take(); entry !== null; entry = quick.take()) quick.done(entry);
   for (let i = 0; i < 3000; i++) uplink.append(message('up', ''.padEnd(1024)), newEnvelope(1));
   await publish(BURST, { up: [uplink] });
-  expect([quick.length, uplink.totals.dropped]).toEqual([0, 0]);
+  expect([quick.totals.delivered > 3000, uplink.totals.dropped]).toEqual([true, 0]);
 });
 
 test('a session with written limits gives nothing back', async () => {

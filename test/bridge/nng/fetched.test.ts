@@ -5,7 +5,8 @@ import { untilCount } from '../../harness/wait.ts';
 
 const LISTENER = 'listeners.tcp.bind = "127.0.0.1:0"';
 /** A plain pub keeps nothing, so it gets every copy. */
-const PLAIN = 'bridges.nng.pub.all { enable = true, pub_url = "ipc://{dir}/a", forwards = [{ local_topic = "cmd/#" }] }';
+const PLAIN =
+  'bridges.nng.pub.all { enable = true, pub_url = "ipc://{dir}/a", forwards = [{ local_topic = "cmd/#" }] }';
 const RECEIVERS = {
   'nng:req:w': 'bridges.nng.req.w { enable = true, req_url = "ipc://{dir}/r", work = [{ local_topic = "cmd/#" }] }',
   'nng:push:w':
