@@ -20,7 +20,8 @@ peers=(mosquitto:mosquitto mosquitto_pub:mosquitto-clients nngcat:nng-utils nano
   mariadbd:mariadb-server-core mariadb:mariadb-client-core rabbitmq-server:rabbitmq-server nats-server:nats-server nginx:nginx
   influxd:influxdb victoria-metrics:victoria-metrics)
 # files that identify packages without a program
-headers=(/usr/include/nng/nng.h:libnng-dev)
+headers=(/usr/include/nng/nng.h:libnng-dev /usr/lib/python3/dist-packages/pymodbus:python3-pymodbus
+  /usr/lib/python3/dist-packages/serial_asyncio:python3-serial-asyncio)
 policy=${DPKG_ROOT:-}/usr/sbin/policy-rc.d
 
 say() { echo "setup: $*" >&2; }
