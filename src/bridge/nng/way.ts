@@ -39,7 +39,7 @@ export function wayOf(keeping: BridgeKeeping, rule: WayRule, publishedQos: Qos, 
   return qos === 0 || rule.conflate === true || keeping === 'plain' ? 'backlog' : 'transient';
 }
 
-/** Whether a bridge without a spool stores for this rule. With a written `qos`, its publishers wait or it keeps none. */
+/** Whether a bridge without a spool stores for this rule. A written `qos` makes publishers wait, or is 0. */
 export function mayStore({ qos, asPublished, conflate }: WayRule): boolean {
   return asPublished === true && qos === 0 && conflate !== true;
 }
