@@ -16,6 +16,7 @@ import { fakeIo } from '../harness/io.ts';
 import { peerOf } from '../harness/nng-gateway.ts';
 import { freePort } from '../harness/port.ts';
 import { SP_DEFAULTS, testDriver, Watch } from '../harness/sp-sockets.ts';
+import { publishAll } from '../search/defaults/sources.ts';
 
 const HEAD = `listeners.tcp { bind = "127.0.0.1:0" }
 http_server { port = 0, username = admin, password = "right-Pw" }
@@ -280,6 +281,18 @@ test('a session that has used its share of the store is reported while the store
     .poll(() => g.logged('QUE-FULL'))
     .toMatchObject([{ queue: 'client:away', key: 'persistence.max_size', overflow: 'refuse' }]);
   expect(await g.ready()).toMatchObject({ store: 'ok', degraded: 'queues' });
+});
+
+test('the status names a session that holds much spare room, before anything is dropped', async () => {
+  const g = await start(`${stored(newFolder(), ', max_size = 16MB')}${uplink('up')}`);
+  await g.away('away');
+  const publish = (count: number) =>
+    publishAll(g.gateway.bound[0].port, 'd/1', new Array(count).fill('x'.repeat(1000)));
+  await publish(3000);
+  expect(await g.ctl('status')).not.toContain('client:away');
+  await publish(6000);
+  expect(await g.ctl('status')).toContain('these queues hold much of it: "client:away"');
+  expect(g.gateway.metrics.drops.count('evicted')).toBe(0);
 });
 
 test('a purge keeps a QoS 2 message that was sent before a restart', async () => {

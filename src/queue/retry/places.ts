@@ -2,8 +2,8 @@
 // nothing against the message, so the message keeps its *place*: no later one with its key is sent, even as a probe.
 //
 // But one message may draw that answer for ever, and would block its key. So after ten minutes, the places of a key
-// *lapse*, and its next message is tried. If that one gets the answer too, the receiver is at fault, and the time begins
-// again. If a message passes instead, those with a lapsed place are *set aside*, and have none from then on.
+// *lapse*, and its next message is tried. If that one gets the answer too, the receiver is at fault, and the time
+// begins again. If a message passes instead, those with a lapsed place are *set aside*, and have none from then on.
 import type { Clock } from '../../base/clock.ts';
 import type { Delivery } from '../delivery.ts';
 import { insertSorted, precedes, type QueuePosition, removeFrom } from '../sorted.ts';
