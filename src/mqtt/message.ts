@@ -6,7 +6,7 @@ import { SHARE_BYTES, SharedBytes } from '../base/bytes/shared-bytes.ts';
 import { PIECE_BYTES, type Slab } from '../base/bytes/slab.ts';
 import type { Clock } from '../base/clock.ts';
 import { textBytes } from '../base/flow/ledger.ts';
-import type { ArrivalTime } from './arrival-time.ts';
+import { type ArrivalTime, FETCHED_TIME } from './arrival-time.ts';
 import type { Qos, Version } from './packet.ts';
 import { type Properties, propertiesMemory } from './property.ts';
 import { skipVarint, varintAt } from './varint.ts';
@@ -243,8 +243,13 @@ export class Publication {
   properties: Properties | null = null;
   /** Steady milliseconds, 0 = never. */
   expiresAt = 0;
-  /** When it reached the gateway. null = just now: the clock is read only for a receiver that needs the time. */
+  /**
+   * When it reached the gateway, or when the message did that it was made from. null = just now: the clock is read only
+   * for a receiver that needs the time. ownTime() in time-property.ts also heeds the time of an earlier gateway.
+   */
   arrived: ArrivalTime | null = null;
+  /** It has just come: `arrived` was not brought along, but set by stamp() for one of its receivers. */
+  isStamped = false;
   /** payload = buffer[payloadStart, payloadEnd). */
   buffer: Uint8Array = NOTHING;
   payloadStart = 0;
@@ -307,6 +312,7 @@ export class Publication {
     this.properties = null;
     this.expiresAt = 0;
     this.arrived = null;
+    this.isStamped = false;
     this.names = null;
     this.shared = null;
   }
@@ -383,6 +389,7 @@ export class Publication {
 
   /** Fixes the time of arrival, unless the message has one, so that all receivers get the same. */
   stamp(times: { now(): ArrivalTime }): ArrivalTime {
+    this.isStamped ||= this.arrived === null;
     this.arrived ??= times.now();
     if (this.kept !== null) this.kept.arrived = this.arrived;
     return this.arrived;
@@ -452,6 +459,13 @@ export class Publication {
 
 /** Receives a message from an NNG bridge: payload = bytes[start, end), valid until it returns. */
 export type Taker = (topic: string, bytes: Uint8Array, start: number, end: number, qos: Qos, retain: boolean) => void;
+
+/** Whether a bridge has merely fetched the value that was retained here already, so that it is no new message. */
+export function isFetchedAgain(publication: Publication): boolean {
+  const { arrived, replaces } = publication;
+  if (arrived !== FETCHED_TIME || replaces === null) return false;
+  return Buffer.compare(replaces.payload, publication.payload()) === 0;
+}
 
 /** Whether the Message Expiry Interval has passed [MQTT-3.3.2-5]. Reads the clock only for a message that has one. */
 export function hasExpired({ expiresAt }: Pick<Message, 'expiresAt'>, clock: Clock): boolean {

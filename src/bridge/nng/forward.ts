@@ -5,7 +5,7 @@ import type { FlowLabel } from '../../base/flow/fair-backlog.ts';
 import { TokenBucket } from '../../base/flow/token-bucket.ts';
 import { type Log, limitLog } from '../../base/log/log.ts';
 import type { LocalClient, LocalReceiver, LocalSubscription } from '../../broker/broker.ts';
-import type { Publication } from '../../mqtt/message.ts';
+import { isFetchedAgain, type Publication } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import { matches } from '../../mqtt/topic.ts';
 import {
@@ -31,8 +31,8 @@ import { StormWatch } from './storm.ts';
 const NO_RULE = 0xfffe;
 const WARN_EVERY_MS = 1000;
 
-/** A `work` rule has a `note`, which goes into the labels of its entries. */
-type NotedRule = ForwardOptions & { readonly note?: readonly unknown[] };
+/** A `work` rule has a `note`, which goes into the labels of its entries, and may have a topic for its results. */
+type NotedRule = ForwardOptions & { readonly note?: readonly unknown[]; readonly resultTopic?: string };
 
 /** Where rules pass their messages. */
 export interface Forwarding extends Pick<QueueUser, 'promoted'> {
@@ -44,6 +44,8 @@ export interface Forwarding extends Pick<QueueUser, 'promoted'> {
   readonly accepting: boolean;
   refusal?(): DropCause | null;
   forward(rule: ForwardRule, from: Publication, qos: Qos): void;
+  /** Whether such a message would be kept until a peer has it, however long none is connected. */
+  keeps(rule: ForwardRule, from: Publication): boolean;
 }
 
 /** One rule as a receiver of the broker. */
@@ -70,6 +72,8 @@ export class ForwardRule implements LocalReceiver, PriorityRule {
   private readonly bridge: string;
   /** Numbers its jobs. No serial is ever taken back, since a worker may have seen a job whose publisher is refused. */
   private readonly stamper: Stamper | null;
+  /** Whether its entries keep the time of their message, for the frame or for the result. */
+  private readonly isTimed: boolean;
 
   constructor(index: number, options: NotedRule, out: Forwarding, parts: BridgeParts, counters: RuleCounters) {
     this.index = index;
@@ -93,6 +97,7 @@ export class ForwardRule implements LocalReceiver, PriorityRule {
     };
     this.outgoing = new Outgoing(options, compat, parts, options.note !== undefined);
     this.stamper = this.outgoing.hasJobId ? new Stamper(parts.times, true) : null;
+    this.isTimed = this.outgoing.timed || (options.resultTopic ?? '') !== '';
     this.rate = (options.rateLimit ?? 0) > 0 ? new TokenBucket(options.rateLimit ?? 0, parts.clock.mono()) : null;
     this.bridge = `nng:${name}`;
     this.delimiter = DelimiterCheck.of(options, out.options, parts.log);
@@ -129,6 +134,10 @@ export class ForwardRule implements LocalReceiver, PriorityRule {
       if (skipped === 'loop') this.drop('loop', publication);
       return;
     }
+    if (isFetchedAgain(publication) && this.out.keeps(this, publication)) {
+      publication.trail?.note('not sent again: the bridge has only fetched the same retained value');
+      return;
+    }
     if (publication.origin.kind !== 'client') this.storm.see(publication);
     this.delimiter?.see(publication.topic);
     counters.matched.value++;
@@ -141,7 +150,7 @@ export class ForwardRule implements LocalReceiver, PriorityRule {
 
   /** Passes a message on, whatever its origin and rate. */
   forward(publication: Publication, qos: Qos): void {
-    if (this.outgoing.timed) this.stamp(publication, this.stamper?.nextSerial(this.priority));
+    if (this.isTimed) this.stamp(publication, this.stamper?.nextSerial(this.priority));
     this.out.forward(this, publication, qos);
   }
 
