@@ -3,7 +3,8 @@
 //
 // Values that JSON lacks are objects with one member: {"$bytes":"<base64>"} and {"$time":"<ISO 8601>"}. An object of
 // the message that could be taken for one of these is wrapped in {"$json":...}. A word for a missing value is wrapped
-// in {"$text":...} if the rule says that its column holds text.
+// in {"$text":...} if the rule says that its column holds text. {"$missing":true} is a NULL that an expression has made
+// of such a word. In the column `time`, "now" beside "$time" tells the rule's clock from a device's time.
 //
 // A message of which no row could be made is a list: the reason, and the payload as a member. It becomes a dead letter.
 import { isUtf8 } from 'node:buffer';
@@ -13,6 +14,8 @@ import { isRecord, parseJson, writeJson } from '../base/text/json.ts';
 export const JOB_ID = 'job_id';
 export const TIME = 'time';
 export const ROW_ID = 'rowid';
+/** The member that InfluxDB gets as the tag `topic`. No rule can give a column of InfluxDB such a name. */
+export const TOPIC_TAG = '_topic';
 
 /** An object or a list, as its JSON text. */
 export class JsonValue {
@@ -22,6 +25,8 @@ export class JsonValue {
     this.text = text;
   }
 }
+
+export const MISSING_MEMBER = '{"$missing":true}';
 
 /** A bigint is an integer beyond 2^53. */
 export type RowValue = null | boolean | number | bigint | string | Uint8Array | Date | JsonValue;
@@ -51,6 +56,14 @@ export function writeRowValue(value: unknown, isText = false): string {
   return json.startsWith('{"$') ? `{"$json":${json}}` : json;
 }
 
+export function writeRowTime(time: Date, isNow: boolean): string {
+  return `{"$time":${writeJson(time)},"now":${isNow}}`;
+}
+
+export function withTopicTag(row: string, topic: string): string {
+  return `${row.slice(0, -1)},"${TOPIC_TAG}":${writeJson(topic)}}`;
+}
+
 export function writeFailedRow(reason: string, payload: Buffer): string {
   return `[${writeJson(reason)},${writeRowValue(asSent(payload))}]`;
 }
@@ -67,6 +80,7 @@ export function readRowValue(member: unknown): RowValue {
   const json = writeJson(member);
   if (!json.startsWith('{"$') || !isRecord(member)) return new JsonValue(json);
   if (typeof member.$bytes === 'string') return Buffer.from(member.$bytes, 'base64');
+  if (member.$missing === true) return null;
   if (typeof member.$text === 'string') return member.$text;
   if (typeof member.$time === 'string') return new Date(member.$time);
   return new JsonValue(writeJson(member.$json ?? member));

@@ -90,11 +90,14 @@ export function fillFromJson(
   return out;
 }
 
+/** A receiver may hang up on a control character or a noncharacter [MQTT 5.0, 1.5.4], and mosquitto does. */
+const UNFIT = /[/+#\p{Cc}\p{Noncharacter_Code_Point}]/gu;
+
 /** Converts a field to a single topic level, replacing special characters with "_". */
 function levelOf(value: unknown, first: boolean): string | null {
   if (typeof value !== 'string' && typeof value !== 'number' && typeof value !== 'bigint' && typeof value !== 'boolean')
     return null;
-  const level = String(value).replaceAll('\0', '_').replace(/[/+#]/g, '_');
+  const level = String(value).replace(UNFIT, '_');
   if (level === '') return null;
   return first && level.startsWith('$') ? `_${level.slice(1)}` : level;
 }

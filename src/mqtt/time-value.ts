@@ -1,5 +1,8 @@
-// Reads a time as devices send it: in ISO 8601, or as seconds or milliseconds since 1970. Pure.
+// Reads a time as devices send it: in ISO 8601, or as a count since 1970, whose size tells its unit. Pure.
 import { LATEST_MS } from './arrival-time.ts';
+
+/** An earlier time comes from a clock that is not set. */
+export const EARLIEST_MS = Date.UTC(2020, 0, 1);
 
 /** As milliseconds, a smaller time would lie before 1974; as seconds, a larger one after the year 5000. */
 const MAX_SECONDS = LATEST_MS / 1000;
@@ -7,7 +10,7 @@ const MAX_SECONDS = LATEST_MS / 1000;
 const MAX_SHIFT_MS = 3 * 3_600_000;
 const ISO_TIME = /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d)(?:(:\d\d)(?:[.,](\d+))?)? ?(Z|UTC|[-+]\d\d(?::?\d\d)?)?)?$/i;
 /** Other counts of digits are more likely a date such as 20270104. */
-const UNIX_TIME = /^\d{10}(?:\d{3}|\.\d+)?$/;
+const UNIX_TIME = /^\d{10}(?:(?:\d{3}){1,3}|\.\d+)?$/;
 
 /**
  * The time in ISO 8601 and UTC, with all its decimal places; null if the value is no time. A time without a zone is
@@ -17,8 +20,12 @@ const UNIX_TIME = /^\d{10}(?:\d{3}|\.\d+)?$/;
 export function timeInUtc(value: string | number | bigint, nearMs: number): string | null {
   if (typeof value === 'string' && !UNIX_TIME.test(value)) return isoInUtc(value, nearMs);
   const number = Number(value);
-  if (!(number >= 0 && number < LATEST_MS)) return null;
-  return new Date(Math.round(number < MAX_SECONDS ? number * 1000 : number)).toISOString();
+  if (!(number >= 0 && number < LATEST_MS * 1e6)) return null;
+  if (number < LATEST_MS) return new Date(Math.round(number < MAX_SECONDS ? number * 1000 : number)).toISOString();
+  // Microseconds or nanoseconds, of which a double would lose the last digits.
+  const digits = typeof value === 'number' ? value.toFixed(0) : String(value);
+  const belowMs = number < LATEST_MS * 1000 ? 3 : 6;
+  return new Date(Number(digits.slice(0, -belowMs))).toISOString().replace('Z', `${digits.slice(-belowMs)}Z`);
 }
 
 /** The day with which a text in ISO 8601 begins; null for any other text. */
