@@ -72,8 +72,9 @@ test.each([
   [`${INFLUX}, tags = [name]`, [`${ITEMS}, set { name = key, v = mean }`], null],
   [`${INFLUX}, tags = []`, [`${ITEMS}, set.volt = "key == 'volt' ? dyn(mean) : null"`], null],
   ['path = t.db', [ITEMS], null],
-  ['path = t.db, key = [topic]', [TIMED, 'set.topic = topic'], 'has no time'],
-  ['path = t.db, key = [topic]', ['window = 1m', 'set.topic = topic'], 'has no time'],
+  ['path = t.db, key = [topic]', [TIMED, 'set { topic = topic, v = payload }'], null],
+  ['path = t.db, key = [topic]', [`${TIMED}, set.v = payload`, 'set { topic = topic, V = payload }'], 'has no time'],
+  ['path = t.db, key = [topic]', ['window = 1m', 'set { topic = topic, payload = payload }'], 'has no time'],
   ['path = t.db, key = [topic]', [TIMED, 'set { topic = topic, time = now }'], null],
 ])('a table with %s and the rules %j has the problem %s', (table, rules, problem) => {
   const blocks = rules.map((keys, i) => `rules.r${i} { from = "s/+", to_table = t, ${keys} }`);

@@ -21,6 +21,8 @@ test.skipIf(!hasInflux)('only the minutes leave, and they are exact although the
   const [program, influx, hub] = await Promise.all([gatewayProgram(), TestInflux.start(), testGateway()]);
   const conf = DRAFTS.meters.text
     .replace(/:1883|= 8081/g, (port) => port.replace(/\d+/, '0'))
+    // As the guide says for meters that buffer.
+    .replace(/^ {2}window = .*/gm, '$&, time = "payload.Time"')
     .replaceAll('"data/', '"{dir}/data/')
     .replace(DRAFTS.meters.server ?? '', `mqtt-tcp://127.0.0.1:${hub.port}`)
     .replace('http://127.0.0.1:8086/write?db=plant', influx.url);

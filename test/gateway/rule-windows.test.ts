@@ -120,7 +120,7 @@ describe.each(Object.entries(CHANGES))('through a %s', (name, change) => {
 });
 
 test('after a long stop, a window waits for the rest of its readings from the start on', async () => {
-  const plant = await plantWith(SUM.replace('window', 'value = "payload.v", time = "payload.t", window'));
+  const plant = await plantWith(SUM.replace('window', 'value = "payload.v", time = "payload.t", wait = 1m, window'));
   const t = plant.clock.now();
   await send(plant, { v: 1, t });
   await plant.crash();
@@ -131,15 +131,84 @@ test('after a long stop, a window waits for the rest of its readings from the st
   expect(await results(plant, MINUTE)).toEqual(['out/a {"sum":3}']);
 });
 
-test('a clock that was set back during a stop closes the windows', async () => {
-  const plant = await plantWith(SUM);
+describe('a start with a clock that is behind the stored windows', () => {
+  const AT = SUM.replace('sum = sum', 'sum = sum, at = "millis(start) / 60000 % 1000"');
+
+  async function bootedAt(wallMs: (storedMs: number) => number, storedMs = 60_000_000 * 30_000): Promise<Plant> {
+    const plant = await plantWith(AT);
+    plant.clock.setWall(storedMs);
+    // That step has ended the session.
+    await plant.run(2000);
+    await results(plant);
+    await send(plant, 1);
+    await plant.crash();
+    plant.clock.setWall(wallMs(storedMs));
+    await plant.start();
+    await send(plant, 2);
+    return plant;
+  }
+
+  test.each([
+    ['ten minutes', (ms: number) => ms - 10 * MINUTE],
+    ['in 1970', () => 0],
+  ])('goes on from them until the clock is set: %s', async (_, wallMs) => {
+    const plant = await bootedAt(wallMs);
+    await plant.run(MINUTE);
+    await send(plant, 4);
+    plant.clock.setWall(60_000_000 * 30_000 + 30 * MINUTE);
+    await send(plant, 8);
+    const sums = ['3,"at":0', '4,"at":1', '8,"at":30'];
+    expect(await results(plant, MINUTE)).toEqual(sums.map((text) => `out/a {"sum":${text}}`));
+    expect(plant.logged).toContain('RULE-BEHIND');
+  });
+
+  test('meets a clock that nobody sets, and uses no start twice', async () => {
+    const plant = await bootedAt((ms) => ms - 10 * MINUTE);
+    for (const _ of upTo(18)) {
+      await plant.run(5 * MINUTE);
+      await send(plant, 1);
+    }
+    const last = Math.floor(plant.clock.now() / MINUTE) % 1000;
+    const starts = (await results(plant, MINUTE)).map((line) => JSON.parse(line.slice('out/a'.length)).at);
+    expect([starts.length, starts.at(-1)]).toEqual([19, last]);
+    expect(starts).toEqual([...new Set(starts)].sort((a, b) => a - b));
+  });
+
+  test('believes a clock that is years behind, since the box was once set to 2035', async () => {
+    const plant = await bootedAt(() => 60_000_000 * 30_000 + 7 * MINUTE, 60_000_000 * 34_300);
+    expect(await results(plant, MINUTE)).toEqual(['out/a {"sum":1,"at":0}', 'out/a {"sum":2,"at":7}']);
+    expect(plant.logged).toContain('RULE-CLOCK');
+  });
+});
+
+test('a message keeps its time through a rule, a throttle and a crash, and into its window', async () => {
+  const plant = await plantWith(`rules.copy { from = "in/+", to = "copied/{1}" }
+    rules.slow { from = "copied/+", throttle = 10m, to = "slow/{1}" }
+    rules.again { from = "slow/+", to = "again/{1}" }
+    rules.sum { from = "again/+", window = 1m, to = "out/{1}", set { sum = sum, at = "start.getMinutes()" } }`);
   await send(plant, 1);
-  await plant.crash();
-  plant.clock.setWall(plant.clock.now() - 60 * MINUTE);
-  await plant.start();
+  await plant.run(2 * MINUTE);
   await send(plant, 2);
-  expect(await results(plant, MINUTE)).toEqual(['out/a {"sum":1}', 'out/a {"sum":2}']);
-  expect(plant.logged).toContain('RULE-CLOCK');
+  await plant.run(3 * MINUTE);
+  await plant.crash();
+  await plant.start();
+  expect(await results(plant, 2 * MINUTE)).toEqual(['out/a {"sum":1,"at":0}', 'out/a {"sum":2,"at":2}']);
+});
+
+test('while the disk fails, a throttle holds in memory, and keeps the original from no subscriber', async () => {
+  const plant = await plantWith(SLOW);
+  const live = await plant.join('live');
+  plant.subscribe(live, 'in/a', 1);
+  await send(plant, 1);
+  plant.disk.set('failing');
+  await plant.publish(await plant.join('other'), 'mark', 1, 1, true);
+  for (const n of upTo(10)) expect(await send(plant, n + 2)).toBe(0);
+  expect(live.received).toHaveLength(11);
+  plant.disk.set('ok');
+  await plant.run(10_000);
+  await plant.crash();
+  await plant.start();
+  expect(await results(plant)).toEqual(['out/a 1', 'out/a 11']);
 });
 
 test('a crash between any two commits neither loses a window nor queues it twice', async () => {
@@ -237,24 +306,18 @@ test('wills and the clearing of a retained value are no readings', async () => {
   expect(plant.gateway.rules.list()).toMatchObject([{ dropped: { lifeless: 2 }, lastError: null }]);
 });
 
-test.each([
-  [SUM, ['out/a {"sum":3}']],
-  [SLOW, ['out/a 1', 'out/a 2']],
-])(
-  'while the disk fails, a reading is refused undelivered, and no acknowledged one is lost: %s',
-  async (rule, sent) => {
-    const plant = await plantWith(rule);
-    for (const value of [1, 2]) await send(plant, value);
-    plant.disk.set('failing');
-    await send(plant, 1, 1, 'in/other');
-    await plant.publish(await plant.join('other'), 'mark', 1, 1, true);
-    expect(await send(plant, 4)).toBe(QUOTA_EXCEEDED);
-    await plant.run(MINUTE);
-    plant.disk.set('ok');
-    await plant.run(10_000);
-    expect((await results(plant)).filter((line) => line.startsWith('out/a'))).toEqual(sent);
-  },
-);
+test('while the disk fails, a window refuses a reading undelivered, and loses no acknowledged one', async () => {
+  const plant = await plantWith(SUM);
+  for (const value of [1, 2]) await send(plant, value);
+  plant.disk.set('failing');
+  await send(plant, 1, 1, 'in/other');
+  await plant.publish(await plant.join('other'), 'mark', 1, 1, true);
+  expect(await send(plant, 4)).toBe(QUOTA_EXCEEDED);
+  await plant.run(MINUTE);
+  plant.disk.set('ok');
+  await plant.run(10_000);
+  expect((await results(plant)).filter((line) => line.startsWith('out/a'))).toEqual(['out/a {"sum":3}']);
+});
 
 test('while a receiver has no room, an open window takes readings and is kept, and no other opens', async () => {
   const plant = await plantWith(SUM);

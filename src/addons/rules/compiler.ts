@@ -111,6 +111,11 @@ export function sourceFor({ sources }: CompiledRule, topic: string): RuleSource 
   return sources.find((one) => one.takes(topic)) ?? sources.find(({ bridge }) => bridge !== null);
 }
 
+/** Whether a column is meant to hold text, even if that reads like a number or a word for a missing value. */
+export function givesText({ set }: RuleOptions, { type, source }: Expression): boolean {
+  return type === 'string' || source === 'rawPayload' || set.length === 0;
+}
+
 /** `set`, or what stands for it: the fields of an alarm or a window, or the columns of a row. */
 export function keysOf({ set, toTable, payload, each, silentForMs, windowMs }: RuleOptions): RuleOptions['set'] {
   const lacksTime = windowMs > 0 && toTable !== '' && set.every(([name]) => name.toLowerCase() !== TIME);

@@ -30,6 +30,7 @@ import type {
   SilentTopic,
 } from './rules.ts';
 import { tryRule, watchRule } from './trial.ts';
+import type { WindowParts } from './windows/runner.ts';
 import type { RuleWindows } from './windows/windows.ts';
 
 const WARN_EVERY_MS = 1000;
@@ -44,7 +45,7 @@ export interface RulesParts {
   readonly targets: RuleTargets;
   readonly store: RuleStore;
   readonly fetches: Fetches;
-  readonly times: Pick<MessageTimes, 'now'>;
+  readonly times: MessageTimes;
   readonly decoder?: PayloadDecoder | null;
 }
 
@@ -70,7 +71,7 @@ export class RuleChecker {
 }
 
 export class Rules extends RuleChecker {
-  private readonly parts: RuleParts & { readonly store: RuleStore; readonly outbox: ResultOutbox };
+  private readonly parts: RuleParts & WindowParts;
   private readonly chains: Chains;
   /** null until loadWindows(). */
   private windows: RuleWindows | null = null;

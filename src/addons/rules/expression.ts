@@ -12,6 +12,7 @@ import { computeExactly, keepAllKeys } from './exact.ts';
 import { flatten, keyBy } from './items.ts';
 import { boundReads, isNode, largestIn, loopReads, MACROS, type SyntaxNode, TooMuchWork } from './loop-cost.ts';
 import { LoopErrors } from './loop-errors.ts';
+import { MissingValue, noticeMissing } from './missing.ts';
 import { type FieldPath, pathsBelow } from './reads.ts';
 
 const LONGEST_SOURCE = 4096;
@@ -154,6 +155,7 @@ export class Expressions {
       const checked = parsed.check();
       if (!checked.valid) return firstLine(checked.error);
       for (const node of found.nodes) computeExactly(node);
+      for (const node of found.nodes) noticeMissing(node);
       const expression = expressionOf(source, parsed, found, this.errors, this.steps, this.perItem);
       return { ...expression, paths, type: checked.type ?? 'dyn' };
     } catch (error) {
@@ -256,7 +258,7 @@ function expressionOf(
       const variables = scope as unknown as Record<string, unknown>;
       return loops === 0 ? parsed(variables) : errors.within(perItem ? itemValues : maxValues, () => parsed(variables));
     } catch (error) {
-      throw new Error(firstLine(error));
+      throw new (error instanceof MissingValue ? MissingValue : Error)(firstLine(error));
     }
   };
   // The bounds take time in proportion to the message, so checking them for each item would be quadratic.

@@ -10,7 +10,7 @@ import type { CountParts, RuleCounts } from './counts.ts';
 import { ItemTally, topicIn } from './items.ts';
 import type { KindContext, RuleKind, RuleMessage } from './kind.ts';
 import type { ResultOutbox } from './outbox.ts';
-import type { OutputParts, ResultContent, ResultSource, RuleOutput } from './output.ts';
+import { broughtTime, type OutputParts, type ResultContent, type ResultSource, type RuleOutput } from './output.ts';
 import { type Changes, type ThrottleUser, TopicThrottle } from './pace.ts';
 import { asReading, isClearing, isRetainedAgain } from './repeats.ts';
 import type { RuleStatus, RuleStore } from './rules.ts';
@@ -57,7 +57,10 @@ export class RuleForwarder implements RuleKind, ThrottleUser<Throttled> {
     return (this.changes?.bytes ?? 0) + (this.throttle?.bytes ?? 0);
   }
 
-  start(): void {}
+  start(): void {
+    // What a throttle holds has to know its time after a reboot too.
+    if (this.throttle !== null) this.parts.times.keep();
+  }
 
   stop(): void {
     this.releaseThrottled();
@@ -85,14 +88,11 @@ export class RuleForwarder implements RuleKind, ThrottleUser<Throttled> {
   }
 
   refusal(message: RuleMessage): DropCause | null {
-    const { chains, store } = this.parts;
+    const { chains } = this.parts;
     return chains.within((chains.tally ?? new ItemTally()).draft(), () => {
       for (const result of this.wouldPass(message)) {
-        if (this.isHeld(result)) {
-          // It only replaces a row, and needs no room in its receiver yet.
-          if (this.isStored(message) && !store.journal.writing) return 'store-full';
-          continue;
-        }
+        // It only replaces a row, and needs no room in its receiver yet.
+        if (this.isHeld(result)) continue;
         const refusal = this.output.refusal(result, message.chain, this.rule.options.qos ?? message.qos);
         if (refusal !== null) return refusal;
       }
@@ -117,7 +117,7 @@ export class RuleForwarder implements RuleKind, ThrottleUser<Throttled> {
 
   lacksRoom(kept: Throttled): boolean {
     const { targets, store } = this.parts;
-    // While the disk fails, no newer message is let in.
+    // While the disk fails, every receiver seems full.
     if (kept.row === null || !targets.mayRefuse() || !store.journal.writing) return false;
     return this.output.refusal(kept, kept.source.chain, kept.source.qos) !== null;
   }
@@ -215,7 +215,7 @@ export class RuleForwarder implements RuleKind, ThrottleUser<Throttled> {
     if (deadLetter === null) this.counts.fail(input.topic, origin, failureText(failure));
     else {
       this.counts.noteError(input.topic, failureText(failure));
-      this.output.send(deadLetter, this.sourceOf(message), publication);
+      this.output.send(deadLetter, this.sourceOf(message, publication), publication);
     }
   }
 
@@ -245,16 +245,16 @@ export class RuleForwarder implements RuleKind, ThrottleUser<Throttled> {
     this.sending = false;
   }
 
-  private sourceOf(message: RuleMessage): ResultSource {
+  private sourceOf(message: RuleMessage, publication: Publication | null): ResultSource {
     const { chain, provenance } = message;
-    return { chain, qos: this.rule.options.qos ?? message.qos, provenance };
+    return { chain, qos: this.rule.options.qos ?? message.qos, provenance, arrived: broughtTime(publication) };
   }
 
   /** Sends a result, or gives the throttle a copy if its interval is running. */
   private pass(result: ResultContent, message: RuleMessage, publication: Publication | null): void {
     const { state, topic, payload, properties } = result;
-    const source = this.sourceOf(message);
-    const { outbox, chains } = this.parts;
+    const source = this.sourceOf(message, publication);
+    const { outbox, chains, store, times } = this.parts;
     // It must not overtake what the throttle held before a crash.
     if (this.throttle === null || (this.throttle.allows(state) && !outbox.hasRestored)) {
       this.output.send(result, source, publication);
@@ -262,12 +262,14 @@ export class RuleForwarder implements RuleKind, ThrottleUser<Throttled> {
     }
     const { tally } = chains;
     const bytes = state.length + topic.length + payload.length + propertiesMemory(properties);
+    const arrived = source.arrived ?? times.now();
     // A repeat may take the place of the reading that it repeats, and must then give that reading's row.
-    const held = { ...source, provenance: asReading(source.provenance) };
+    const held = { ...source, arrived, provenance: asReading(source.provenance) };
     const isStored = this.isStored(message);
     const row = this.throttle.kept(state)?.row ?? (isStored ? outbox.newRow() : null);
     const kept = { state, topic, payload: new Uint8Array(payload), properties, source: held, tally, bytes, row };
-    if (isStored && row !== null) outbox.keep(row, this.output, kept, held, publication);
+    // While the disk fails, the row waits in memory, and the original must not wait for it.
+    if (isStored && row !== null) outbox.keep(row, this.output, kept, held, store.journal.writing ? publication : null);
     if (this.throttle.keep(state, kept)) this.counts.drop('throttled', topicIn(state), message.origin);
     else {
       this.counts.held.value++;

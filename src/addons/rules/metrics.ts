@@ -52,7 +52,7 @@ export const RULE_METRICS = {
   },
   untimed: {
     name: 'tidegate_rule_untimed_readings_total',
-    text: 'Readings without a usable time, which have joined the open window or opened one',
+    text: 'Readings without a usable time, which have joined the open window or count by their arrival',
     type: 'counter',
     unit: 'messages',
   },

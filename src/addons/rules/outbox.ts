@@ -13,6 +13,7 @@
 import type { Timer } from '../../base/clock.ts';
 import type { Flushable } from '../../base/flow/turn.ts';
 import type { ClaimedTable } from '../../broker/broker.ts';
+import { type ArrivalTime, packTime, unpackTime } from '../../mqtt/arrival-time.ts';
 import { UNSENT_TABLE } from '../../mqtt/client-id.ts';
 import { packProperties, unpackProperties } from '../../mqtt/codec/property.ts';
 import { Hold, type Publication } from '../../mqtt/message.ts';
@@ -40,6 +41,8 @@ export interface UnsentResult {
   readonly qos: Qos;
   /** As in RuleOutput.sendLater(). */
   readonly isOwed: boolean;
+  /** As in ResultSource. */
+  readonly arrived?: ArrivalTime | null;
 }
 
 interface Row extends RuleOutlet, Pick<UnsentResult, 'passed' | 'qos' | 'isOwed'> {
@@ -47,6 +50,7 @@ interface Row extends RuleOutlet, Pick<UnsentResult, 'passed' | 'qos' | 'isOwed'
   /** Both in Base64. */
   readonly payload: string;
   readonly properties?: string;
+  readonly time?: string;
 }
 
 class ResultRow {
@@ -59,7 +63,7 @@ class ResultRow {
   }
 
   toString(): string {
-    const { output, content, passed, qos, isOwed } = this.result;
+    const { output, content, passed, qos, isOwed, arrived } = this.result;
     const { name, to, toNng, toWebhook, toTable, retain } = output.options;
     const { topic } = content;
     const payload = Buffer.from(content.payload).toString('base64');
@@ -77,6 +81,7 @@ class ResultRow {
       topic,
       payload,
       properties,
+      time: arrived ? packTime(arrived) : undefined,
     };
     return JSON.stringify(row);
   }
@@ -145,7 +150,14 @@ export class ResultOutbox implements Flushable {
 
   /** Stores a message that its rule will send itself. The acknowledgement of `input` waits for that. */
   keep(key: number, output: RuleOutput, content: ResultContent, source: ResultSource, input: Publication | null): void {
-    const result = { output, content, passed: source.chain.names, qos: source.qos, isOwed: true };
+    const result = {
+      output,
+      content,
+      passed: source.chain.names,
+      qos: source.qos,
+      isOwed: true,
+      arrived: source.arrived,
+    };
     this.table.put(String(key), new ResultRow(key, result), input !== null);
     if (input !== null) input.stored = true;
   }
@@ -202,14 +214,14 @@ export class ResultOutbox implements Flushable {
     turn.leave();
   }
 
-  private publish({ output, content, passed, qos, isOwed }: UnsentResult): void {
+  private publish({ output, content, passed, qos, isOwed, arrived }: UnsentResult): void {
     const chain = this.parts.chains.extend(passed.slice(0, -1), output.options.name);
     output.counts.held.value--;
     if (chain === null) {
       output.counts.drop('loop', content.topic, NOBODY);
       return;
     }
-    output.sendLater(content, { chain, qos, provenance: null }, isOwed);
+    output.sendLater(content, { chain, qos, provenance: null, arrived }, isOwed);
     output.flush();
   }
 
@@ -235,7 +247,7 @@ export class ResultOutbox implements Flushable {
 
   /** Throws if the row is damaged. */
   private resultOf(row: Row, outputs: Map<string, RuleOutput>): UnsentResult {
-    const { passed, qos, isOwed, topic, payload, properties: packed, ...outlet } = row;
+    const { passed, qos, isOwed, topic, payload, properties: packed, time, ...outlet } = row;
     if (!isTopicName(topic) || ![0, 1, 2].includes(qos) || !passed.includes(outlet.name)) throw new RangeError('row');
     const properties = packed === undefined ? null : unpackProperties(Buffer.from(packed, 'base64'));
     const content = { state: topic, topic, payload: Buffer.from(payload, 'base64'), properties };
@@ -244,6 +256,6 @@ export class ResultOutbox implements Flushable {
     outputs.set(id, output);
     output.counts.matched.value++;
     output.counts.held.value++;
-    return { output, content, passed, qos, isOwed };
+    return { output, content, passed, qos, isOwed, arrived: time === undefined ? null : unpackTime(time) };
   }
 }

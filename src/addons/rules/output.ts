@@ -15,6 +15,7 @@ import { type Hold, type Origin, Publication, type Trail, UNHURRIED } from '../.
 import { failureLabel } from '../../mqtt/outcome.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import type { Properties } from '../../mqtt/property.ts';
+import { ownTime } from '../../mqtt/time-property.ts';
 import type { Chain, Chains } from './chain.ts';
 import type { RuleCounts } from './counts.ts';
 import { type ItemTally, topicIn } from './items.ts';
@@ -27,7 +28,7 @@ export interface OutputParts {
   readonly targets: RuleTargets;
   readonly chains: Chains;
   readonly provenances: Provenances;
-  readonly times: Pick<MessageTimes, 'now'>;
+  readonly times: MessageTimes;
 }
 
 export interface ResultContent {
@@ -44,6 +45,8 @@ export interface ResultSource {
   readonly chain: Chain;
   readonly qos: Qos;
   readonly provenance: Provenance;
+  /** The time of their message, if that has not just come. */
+  readonly arrived?: ArrivalTime | null;
 }
 
 /** What a result needs of the message that it was made from. */
@@ -54,10 +57,19 @@ interface Pending extends ResultContent, Cause {
   readonly source: ResultSource;
   readonly tally: ItemTally | null;
   readonly hold: Hold | null;
+  /** As in Provenances. */
+  readonly publisher: Origin;
 }
 
 export const NOBODY: Origin = { kind: 'bridge', clientId: '', username: null, bridge: null };
 const NO_CAUSE: Cause = { origin: NOBODY, qos: 0, expiresAt: 0, promised: false, unrepeatable: true };
+
+/** The time that a message has brought along; null if it has just come, or has waited somewhere for an unknown time. */
+export function broughtTime(input: Publication | null): ArrivalTime | null {
+  if (input === null) return null;
+  const time = ownTime(input);
+  return (time === input.arrived && input.isStamped) || time?.boot === UNKNOWN_TIME.boot ? null : time;
+}
 
 export class RuleOutput implements Flushable {
   dirty = false;
@@ -108,7 +120,7 @@ export class RuleOutput implements Flushable {
   send(result: ResultContent, source: ResultSource, input: Publication | null): void {
     if (input?.trail) this.note(input.trail, result.topic);
     if (this.publishes) this.defer(result, source, input);
-    else if (this.offer(result, source.qos, input ?? NO_CAUSE, 0, this.arrivalOf(input))) {
+    else if (this.offer(result, source.qos, input ?? NO_CAUSE, 0, source.arrived ?? this.arrivalOf(input))) {
       this.counts.passed.value++;
       const { held, stored } = this.output;
       // The publisher waits for a queue's commit or for room in it, as it does without a rule.
@@ -181,6 +193,7 @@ export class RuleOutput implements Flushable {
       source,
       tally,
       hold,
+      publisher: this.parts.provenances.publisher ?? origin,
     });
     this.parts.turn.touch(this);
   }
@@ -197,7 +210,7 @@ export class RuleOutput implements Flushable {
 
   private publish(result: Pending): void {
     const { state, topic, payload, properties, hold, source } = result;
-    const { qos, chain } = source;
+    const { qos, chain, arrived = null } = source;
     const { retain } = this.options;
     const { targets, provenances } = this.parts;
     const delayMs = hold?.delayMs ?? UNHURRIED;
@@ -206,7 +219,8 @@ export class RuleOutput implements Flushable {
     const promised =
       result.promised ||
       (isAwaited && targets.mayRefuse() && Boolean(chain.client.refusal?.(topic, payload, qos, retain, properties)));
-    const outer = provenances.current;
+    const { current: outer, publisher: outerPublisher } = provenances;
+    provenances.publisher = result.publisher;
     provenances.current = source.provenance;
     const outcome = chain.client.publish(
       topic,
@@ -218,12 +232,13 @@ export class RuleOutput implements Flushable {
       properties,
       delayMs,
       promised,
-      null,
+      arrived,
       !isAwaited,
     );
     provenances.current = outer;
+    provenances.publisher = outerPublisher;
     // A result that fails a check reaches nobody. One that only finds no room may still be of use as a copy.
-    if (this.chosen.length > 0 && outcome.kind !== 'rejected' && this.offer(result, qos, result, delayMs, null)) {
+    if (this.chosen.length > 0 && outcome.kind !== 'rejected' && this.offer(result, qos, result, delayMs, arrived)) {
       if (this.output.stored && hold !== null) targets.barrier(this.output.hold());
       if (this.output.held !== null) hold?.follow(this.output.held);
     }
@@ -248,6 +263,7 @@ export class RuleOutput implements Flushable {
     output.qos = qos;
     output.retain = this.options.retain;
     output.properties = result.properties;
+    output.arrived = arrived;
     output.expiresAt = cause.expiresAt;
     output.unrepeatable = cause.unrepeatable;
     output.delayMs = delayMs;

@@ -47,6 +47,8 @@ export class Provenances {
   watchers = 0;
   /** That of the result which a rule is publishing now. */
   current: Provenance = null;
+  /** Who sent the message with which the chain of that result has begun; null while no rule is publishing. */
+  publisher: Origin | null = null;
   private readonly fetches: Fetches;
 
   constructor(fetches: Fetches) {

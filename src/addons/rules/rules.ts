@@ -19,6 +19,21 @@ export interface RuleTarget {
   take(result: Publication, arrived: ArrivalTime | null): void;
 }
 
+/** A rule, as the table that it fills sees it. */
+export interface FillingRule {
+  readonly name: string;
+  readonly table: string;
+  readonly columns: readonly {
+    readonly name: string;
+    /** Its expression. */
+    readonly source: string;
+    readonly isText: boolean;
+    readonly readsTopic: boolean;
+  }[];
+  /** It has windows of several topics, whose results have the same times. */
+  readonly sumsTopics: boolean;
+}
+
 /** What rules need of the store. */
 export interface RuleStore {
   readonly tables: StateTables;

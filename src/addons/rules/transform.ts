@@ -5,17 +5,26 @@
 import { isUtf8 } from 'node:buffer';
 import { BoundedCache } from '../../base/collections/bounded.ts';
 import { hasMoreValues, parseJson, writeJson } from '../../base/text/json.ts';
-import { jsonErrorAt } from '../../base/text/json-reader.ts';
-import { asSent, withoutClosingNul, writeFailedRow, writeRowValue } from '../../formats/row.ts';
+import { jsonErrorAt, readJson } from '../../base/text/json-reader.ts';
+import {
+  asSent,
+  MISSING_MEMBER,
+  TIME,
+  withoutClosingNul,
+  writeFailedRow,
+  writeRowTime,
+  writeRowValue,
+} from '../../formats/row.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import type { Properties } from '../../mqtt/property.ts';
 import { capturesOf, fillFromJson, fillTemplate } from '../../mqtt/template.ts';
 import { isTopicName } from '../../mqtt/topic.ts';
-import type { CompiledRule, RuleSource } from './compiler.ts';
+import { type CompiledRule, givesText, type RuleSource } from './compiler.ts';
 import { mayHideType, withPlainTypes } from './exact.ts';
 import type { Expression, Scope, WindowSummary } from './expression.ts';
 import { type Items, itemsIn, itemText, MOST_ITEMS, stateOf } from './items.ts';
 import { TooMuchWork } from './loop-cost.ts';
+import { MissingValue } from './missing.ts';
 import { type ChangedValue, numberIn } from './pace.ts';
 import type { RuleOptions } from './rules.ts';
 
@@ -42,6 +51,7 @@ export interface NullFields {
 /** Result of run(). `filtered`: by `where`; `error`: see the `error` field. */
 export type TransformOutcome = 'passed' | 'filtered' | 'not-json' | 'invalid-topic' | 'missing-field' | 'error';
 
+const BEGINS_LIKE_JSON = /^\s*[{[]/;
 const EPOCH = new Date(0);
 const NOTHING = new Uint8Array(0);
 const NO_INPUT: RuleInput = {
@@ -283,9 +293,21 @@ export class Transform {
     const { payload } = this.scope;
     if (this.rule.options.payload !== 'auto' || !this.isUnparsed) return error;
     const lacksField = this.rule.fields.has(/^No such key: (.*)/.exec(error)?.[1] ?? '');
-    if (!lacksField && !(typeof payload === 'string' && /^\s*[{[]/.test(payload))) return error;
+    const broken = this.brokenJson();
+    if (!lacksField) return broken === null ? error : `${error}; ${broken}`;
     this.syntaxError ??= syntaxErrorOf(payload);
-    return lacksField ? this.syntaxError : `${error}; ${this.syntaxError}`;
+    return this.syntaxError;
+  }
+
+  /** Why a payload that begins like JSON is none; null for any other payload. */
+  brokenJson(): string | null {
+    const { payload } = this.scope;
+    if (this.rule.options.payload !== 'auto' || !this.isUnparsed) return null;
+    const start =
+      typeof payload === 'string' ? payload : String.fromCharCode(...(payload as Uint8Array).subarray(0, 1));
+    if (!BEGINS_LIKE_JSON.test(start)) return null;
+    this.syntaxError ??= syntaxErrorOf(payload);
+    return this.syntaxError;
   }
 
   private result(source: RuleSource, input: RuleInput): TransformOutcome {
@@ -409,11 +431,12 @@ export class Transform {
       let member = 'null';
       try {
         const value = expression.evaluate(this.scope, rule.options.maxValues);
+        // double() makes NaN of the word "nan".
         if (typeof value === 'number' && !Number.isFinite(value) && !this.measured)
-          throw new Error(`${value} is no number`);
-        const isText = expression.type === 'string' || expression.source === 'rawPayload';
-        member = writeRowValue(value, isText || rule.options.set.length === 0);
+          throw new (Number.isNaN(value) ? MissingValue : Error)(`${value} is no number`);
+        member = this.memberOf(name, expression, value);
       } catch (error) {
+        if (error instanceof MissingValue) member = MISSING_MEMBER;
         if (!rule.options.lenient) failedColumns.push(name);
         this.error = `set.${name}: ${this.explained(textOf(error))}`;
       }
@@ -421,6 +444,14 @@ export class Transform {
     }
     this.write(`${json}}`);
     return 'passed';
+  }
+
+  private memberOf(column: string, expression: Expression, value: unknown): string {
+    if (value instanceof Date && column.toLowerCase() === TIME) {
+      const isNow = value === this.scope.now;
+      if (isNow || expression.paths.some(([name]) => name !== 'now')) return writeRowTime(value, isNow);
+    }
+    return writeRowValue(value, givesText(this.rule.options, expression));
   }
 
   private buildItem(): TransformOutcome {
@@ -507,9 +538,20 @@ function jsonIn(bytes: Buffer, anyMayEndInNul: boolean): unknown {
   // JSON must be UTF-8; checking first is cheaper than parsing text with replacement characters.
   if (!ascii && !isUtf8(bytes)) return undefined;
   const text = ascii ? bytes.toString('latin1') : bytes.toString();
-  const hasNul = text.endsWith('\0') && (anyMayEndInNul || /^\s*[{[]/.test(text));
-  const value = parseJson(hasNul ? (withoutClosingNul(text) ?? text) : text);
+  const hasNul = text.endsWith('\0') && (anyMayEndInNul || BEGINS_LIKE_JSON.test(text));
+  const json = hasNul ? (withoutClosingNul(text) ?? text) : text;
+  let value = parseJson(json);
+  if (value === undefined) value = withNonNumbers(json);
   return value !== undefined && mayHideType(text) ? withPlainTypes(value) : value;
+}
+
+/** An object or a list in which Python has written NaN or Infinity; undefined if the text is anything else. */
+function withNonNumbers(text: string): unknown {
+  try {
+    return BEGINS_LIKE_JSON.test(text) && /NaN|Infinity/.test(text) ? readJson(text, true, true) : undefined;
+  } catch {
+    return undefined;
+  }
 }
 
 function unparsed(bytes: Buffer, form: RuleOptions['payload']): string | Uint8Array {
@@ -518,7 +560,7 @@ function unparsed(bytes: Buffer, form: RuleOptions['payload']): string | Uint8Ar
 
 function syntaxErrorOf(payload: unknown): string {
   if (typeof payload !== 'string') return 'the payload is not JSON, since it is not UTF-8';
-  const at = jsonErrorAt(withoutClosingNul(payload) ?? payload);
+  const at = jsonErrorAt(withoutClosingNul(payload) ?? payload, true);
   return `the payload is not JSON ${at < payload.length ? `at character ${at + 1}` : 'since it ends too early'}`;
 }
 

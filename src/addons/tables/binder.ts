@@ -1,6 +1,6 @@
 // Assigns the members of a row to the columns of a table, as it was last described. Pure.
-import { JOB_ID, type RowValue, TIME } from '../../formats/row.ts';
-import { timeInUtc } from '../../mqtt/time-value.ts';
+import { isMissing, JOB_ID, type RowValue, TIME } from '../../formats/row.ts';
+import { EARLIEST_MS, timeInUtc } from '../../mqtt/time-value.ts';
 import {
   type BoundValue,
   columnNamed,
@@ -21,6 +21,12 @@ export interface ParsedRow {
   readonly names: readonly string[];
   readonly values: readonly RowValue[];
   readonly sorts: readonly ValueSort[];
+  /** The members whose NULL an expression has made of a word for a missing value. */
+  readonly missing: readonly string[];
+  /** Whether its time is the rule's `now`; null if it does not say. */
+  readonly isNow: boolean | null;
+  /** Its columns, in lower case, that have newer values (column-times.ts); null = the stored time decides. */
+  readonly outdated: readonly string[] | null;
 }
 
 /** Hears of what is written, but not as its user would expect. */
@@ -48,6 +54,9 @@ export class RowBinder {
   readonly time: DatabaseColumn | null;
   /** The columns of `key`; none if the table keeps every row. */
   readonly key: readonly DatabaseColumn[];
+  /** The serial of a table with a `key`, as a row has it that replaces another. */
+  readonly keptSerial: DatabaseColumn | null;
+  private readonly described: TableLayout;
   private readonly keyNames: readonly string[];
   private readonly shapes = new Map<string, RowShape>();
   private last: { readonly names: readonly string[]; readonly shape: RowShape } | null = null;
@@ -57,6 +66,11 @@ export class RowBinder {
     this.layout = key.length === 0 ? layout : { ...layout, serial: null };
     this.keyNames = key;
     this.key = key.flatMap((name) => this.columnOf(name) ?? []);
+    this.described = layout;
+    // SQLite's rowid is no column, and is not used up. In a column without a type, 7 and "7" are different keys.
+    const serial = layout.serial && this.columnOf(layout.serial.name);
+    const isKept = serial !== null && key.length > 0 && this.key.every(({ kind }) => kind !== 'any');
+    this.keptSerial = isKept ? { ...serial, isKept } : null;
     const [jobId, time] = [JOB_ID, TIME]
       .map((name) => this.columnOf(name))
       .map((one) => (one?.isGenerated ? null : one));
@@ -97,7 +111,7 @@ export class RowBinder {
     const decided = this.layout.columns.map(
       (one): DatabaseColumn => (one === columns[at] ? { ...one, ...holds, isUndecided: false } : one),
     );
-    return new RowBinder({ ...this.layout, columns: decided }, this.keyNames).decidedBy(row);
+    return new RowBinder({ ...this.described, columns: decided }, this.keyNames).decidedBy(row);
   }
 
   /** Throws RowError if a value does not fit its column. */
@@ -120,12 +134,21 @@ export class RowBinder {
     const { key, time } = this;
     const lacking = keyOf(bound, key).findIndex((value) => (value ?? null) === null);
     if (lacking >= 0) throw new RowError('refused', `the column "${key[lacking].name}" of the key is NULL`);
-    if (time === null) return { ...bound, timeMs: 0 };
-    const at = bound.columns.indexOf(time);
-    if (bound.values[at] !== null) return { ...bound, timeMs: timeMsOf(row) };
+    const { columns, values } = bound;
+    const outdated = time === null ? null : row.outdated;
+    const cleared = this.shapeOf(row).present.flatMap((member, i) => {
+      const name = row.names[member];
+      if (outdated?.includes(name.toLowerCase())) values[i] = null;
+      else if (values[i] === null && columns[i] !== time && (row.values[member] !== null || row.missing.includes(name)))
+        return columns[i];
+      return [];
+    });
+    if (time === null) return { ...bound, cleared, timeMs: 0 };
+    const at = columns.indexOf(time);
+    const { timeMs, isUnset } = key.includes(time) ? { timeMs: timeMsOf(row), isUnset: false } : keyedTimeOf(row);
     // With the stored time left alone, `keep` would delete a device that still speaks.
-    bound.values[at] = fitted(new Date(row.timeMs), time, watch.rounded);
-    return bound;
+    if (values[at] === null || isUnset) values[at] = fitted(new Date(timeMs), time, watch.rounded);
+    return { ...bound, cleared, timeMs, isForced: isUnset || outdated !== null };
   }
 
   private columnOf(name: string): DatabaseColumn | null {
@@ -160,6 +183,18 @@ function holdsText({ kind, takesText }: DatabaseColumn): boolean {
 
 function isNumber(sort: ValueSort): boolean {
   return sort === 'number' || sort === 'long';
+}
+
+/**
+ * The time by which a row competes with others of its key. One from a clock that is not set is the newest, and gets the
+ * second of its arrival: the device's next time may have no fraction.
+ */
+export function keyedTimeOf(row: ParsedRow): { readonly timeMs: number; readonly isUnset: boolean } {
+  const at = row.names.findIndex((name) => name.toLowerCase() === TIME);
+  const own = row.values[at] ?? null;
+  const timeMs = own === null || (typeof own === 'string' && isMissing(own)) ? row.timeMs : timeMsOf(row);
+  const isUnset = timeMs < EARLIEST_MS;
+  return { timeMs: isUnset ? row.timeMs - (row.timeMs % 1000) : timeMs, isUnset };
 }
 
 /** The time of a row: its own, or else that of its arrival. Infinity if it has none. */

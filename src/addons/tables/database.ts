@@ -46,6 +46,8 @@ export interface DatabaseColumn {
   readonly members?: readonly string[];
   /** The database computes it. */
   readonly isGenerated?: boolean;
+  /** A serial for which a row gives the value of the row that it replaces, so that no new one is used up. */
+  readonly isKept?: boolean;
 }
 
 export interface TableLayout {
@@ -106,6 +108,12 @@ export interface TableDatabase {
   insert(rows: readonly BoundRow[]): Promise<void>;
   /** Runs them durably and in order. After a RowError, the earlier ones may have taken effect. */
   upsert(upserts: readonly Upsert[]): Promise<void>;
+  /** These columns, as text, of the rows that have one of the keys. None if the database objects to one of the keys. */
+  lookUp(
+    key: readonly DatabaseColumn[],
+    keys: readonly (readonly BoundValue[])[],
+    columns: readonly DatabaseColumn[],
+  ): Promise<(string | null)[][]>;
   /** Which of these values the column has in the rows that meet `where`; none if this user may not read the table. */
   find(column: DatabaseColumn, jobIds: readonly string[], where: readonly RowCondition[]): Promise<string[]>;
   /**

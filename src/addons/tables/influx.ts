@@ -1,27 +1,28 @@
 // A table in InfluxDB, or in another server that takes its line protocol: one POST for each batch. A point overwrites
 // itself, so after any doubt the whole batch is sent again.
 //
-// A 400 may mean one bad point, or a mistake that every point shares, and no server says reliably which. So this writer
-// blames no row for it. It reports a *rejection*, and the dispatcher halves the batch and looks for a witness.
+// An answer that names a field's type, or the bad points, is believed (influx-answer.ts). Any other 400 may mean one
+// bad point, or a mistake that every point shares. It is reported as a *rejection*, and the dispatcher halves the batch
+// and looks for a witness.
 // Source: https://docs.influxdata.com/influxdb/v2/write-data/troubleshoot/.
 import type { Clock } from '../../base/clock.ts';
 import { remember } from '../../base/collections/bounded.ts';
 import { errorText } from '../../base/errors.ts';
 import { credentialsOf } from '../../base/net/url.ts';
 import { readRegularFile } from '../../base/system/regular-file.ts';
-import { cutText } from '../../base/text/cut.ts';
-import { isRecord, parseJson } from '../../base/text/json.ts';
 import { decodeSecret } from '../../base/text/user-text.ts';
 import type { TableConfig } from '../../config/config.ts';
 import { HttpClient, type HttpResult } from '../../outbound/http.ts';
 import { retryAfterMs } from '../../outbound/retry.ts';
 import type { ParsedRow } from './binder.ts';
 import { SERVER_LIMITS, type ServerSettings } from './database.ts';
+import { type FieldMemory, FieldTypes } from './field-types.ts';
+import { InfluxAnswer } from './influx-answer.ts';
 import { LineEncoder } from './line-protocol.ts';
 import { Notices } from './notices.ts';
 import { NOTHING_DONE, parseBatch, type RowBatch, type RowWriter, unavailable, type WriteOutcome } from './writer.ts';
 
-export type InfluxSettings = ServerSettings & Pick<TableConfig, 'tags'>;
+export type InfluxSettings = ServerSettings & Pick<TableConfig, 'name' | 'tags'>;
 
 /** As InfluxDB advises. Version 3 answers only once a second, however few they are. */
 const BATCH_POINTS = 5000;
@@ -33,24 +34,24 @@ const REJECTIONS: readonly unknown[] = [BAD_REQUEST, 413, 422];
 const ABOUT_POINTS = /partial write|pars(?:e|ing)|line protocol|conflict/i;
 /** Bytes a millisecond. A large row on a slow line must not pass for a server that hangs. */
 const SLOW_LINE = 32;
-/** An answer may quote a whole line, with the reason behind it. */
-const ANSWER_CHARACTERS = 240;
 
 export class InfluxWriter implements RowWriter {
   readonly batchRows = BATCH_POINTS;
   private readonly settings: InfluxSettings;
   private readonly clock: Clock;
   private readonly notices = new Notices();
+  private readonly types: FieldTypes;
   private readonly encoder: LineEncoder;
   private client: { readonly http: HttpClient; readonly authorization: string | null } | null = null;
   /** By job id, the times of the points that the server may have. Setting the clock must not move their repeats. */
   private readonly sentMs = new Map<string, number>();
 
-  constructor(settings: InfluxSettings, clock: Clock) {
+  constructor(settings: InfluxSettings, clock: Clock, memory: FieldMemory | null = null) {
     this.settings = settings;
     this.clock = clock;
-    const rounded = (column: string): void => this.notices.once('TAB-ROUNDED', { column });
-    this.encoder = new LineEncoder(settings.table, settings.tags ?? [], rounded);
+    const { host, pathname, search } = new URL(settings.url);
+    this.types = new FieldTypes(settings.name, `${host}${pathname}${search} ${settings.table}`, memory);
+    this.encoder = new LineEncoder(settings.table, settings.tags ?? [], this.types, this.notices);
   }
 
   async write(batch: RowBatch): Promise<WriteOutcome> {
@@ -92,28 +93,46 @@ export class InfluxWriter implements RowWriter {
   }
 
   private async writeRows(batch: RowBatch): Promise<WriteOutcome> {
-    const { sentMs } = this;
+    const { sentMs, types } = this;
     const { rows, refused } = parseBatch(batch);
-    const skipped = new Set<number>();
-    const lines: string[] = [];
-    for (const [i, row] of rows.entries()) {
-      try {
-        const line = row && this.encoder.lineOf(this.asFirstSent(row));
-        if (line !== null) lines.push(line);
-        else if (row !== null) skipped.add(i);
-      } catch (error) {
-        refused.set(i, errorText(error));
+    types.beginBatch();
+    for (;;) {
+      const { lines, indexes, skipped } = this.encode(rows, refused);
+      const result = lines.length === 0 ? null : await this.post(`${lines.join('\n')}\n`);
+      if (result !== null && !isAccepted(result)) {
+        for (const row of mayHaveWritten(result) ? rows : [])
+          if (row?.jobId && !sentMs.has(row.jobId)) remember(sentMs, row.jobId, row.timeMs, 2 * BATCH_POINTS);
+        if (!REJECTIONS.includes(result.status)) return this.failureOf(result);
+        const answer = new InfluxAnswer(result.body);
+        if ([...answer.conflicts()].filter(([field, type]) => types.learn(field, type)).length > 0) continue;
+        const bad = answer.refused(lines);
+        if (bad === null) return this.failureOf(result);
+        for (const [line, reason] of bad) refused.set(indexes[line], `${result.why}: ${reason}`);
       }
-    }
-    const result = lines.length === 0 ? null : await this.post(`${lines.join('\n')}\n`);
-    if (result === null || isAccepted(result)) {
       if (sentMs.size > 0) for (const jobId of batch.jobIds) sentMs.delete(jobId ?? '');
       if (skipped.size > 0) this.notices.once('TAB-EMPTY', {});
       return { ...NOTHING_DONE, settled: rows.length, refused, skipped };
     }
-    for (const row of mayHaveWritten(result) ? rows : [])
-      if (row?.jobId && !sentMs.has(row.jobId)) remember(sentMs, row.jobId, row.timeMs, 2 * BATCH_POINTS);
-    return this.failureOf(result);
+  }
+
+  /** Returns the lines with the indexes of their rows, and the rows without a field. Adds to `refused`. */
+  private encode(
+    rows: readonly (ParsedRow | null)[],
+    refused: Map<number, string>,
+  ): { readonly lines: string[]; readonly indexes: number[]; readonly skipped: Set<number> } {
+    const encoded = { lines: [] as string[], indexes: [] as number[], skipped: new Set<number>() };
+    for (const [i, row] of rows.entries()) {
+      try {
+        const line = row && this.encoder.lineOf(this.asFirstSent(row));
+        if (line !== null) {
+          encoded.lines.push(line);
+          encoded.indexes.push(i);
+        } else if (row !== null) encoded.skipped.add(i);
+      } catch (error) {
+        refused.set(i, errorText(error));
+      }
+    }
+    return encoded;
   }
 
   private asFirstSent(row: ParsedRow): ParsedRow {
@@ -131,7 +150,7 @@ export class InfluxWriter implements RowWriter {
 
   private reasonOf({ why, body }: HttpResult): string {
     const { host } = new URL(this.settings.url);
-    const answer = answerIn(body);
+    const answer = new InfluxAnswer(body).text;
     return `${why.includes(host) ? '' : `${host}: `}${why}${answer && `: ${answer}`}`;
   }
 
@@ -171,15 +190,4 @@ function isAccepted({ status, body }: HttpResult): boolean {
 
 function mayHaveWritten({ status, failure }: HttpResult): boolean {
   return status === null ? failure === 'cut' : status >= 500 || REJECTIONS.includes(status);
-}
-
-/** The server's own words, on one line. Versions 1 and 3 put them into `error`, and 2 into `message`. */
-function answerIn(body: Buffer): string {
-  const json = parseJson(body.toString());
-  const words = isRecord(json) && json.data === undefined ? (json.error ?? json.message) : null;
-  const text = (typeof words === 'string' ? words : body.toString()).replace(/\s+/g, ' ').trim();
-  const half = ANSWER_CHARACTERS / 2;
-  return text.length <= ANSWER_CHARACTERS
-    ? text
-    : `${cutText(text, half)} ${text.slice(-half).replace(/^\p{Cs}/u, '')}`;
 }

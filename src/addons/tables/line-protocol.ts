@@ -1,20 +1,22 @@
-// Writes a row as one line of InfluxDB's line protocol, in a form that all its servers read alike. Pure.
+// Writes a row as one line of InfluxDB's line protocol, in a form that all its servers read alike.
 // Source: https://docs.influxdata.com/influxdb/v2/reference/syntax/line-protocol/.
 //
 //   measurement,tag=text,tag=text field=1.5,field="text",field=true nanoseconds
 import { cutText } from '../../base/text/cut.ts';
-import { type RowValue, TIME, withoutClosingNul } from '../../formats/row.ts';
+import { isNumberText, type RowValue, TIME, TOPIC_TAG, withoutClosingNul } from '../../formats/row.ts';
 import { timeInUtc } from '../../mqtt/time-value.ts';
 import type { ParsedRow } from './binder.ts';
 import { RowError } from './database.ts';
+import type { FieldType, FieldTypes, FieldValue } from './field-types.ts';
 import { isDouble, textOf } from './fit.ts';
+import type { Notices } from './notices.ts';
 import { serialOf } from './times.ts';
 
 const NS_PER_MS = 1_000_000;
 const NS_DIGITS = 6;
 /** Nanoseconds of 64 bits reach from 1677 to 2262. */
 const MAX_TIME_MS = 9_223_372_036_853;
-/** A rule's `now` is this close to the time of arrival. */
+/** In a row that does not say whose its time is, one this close to the arrival is the rule's `now`. */
 const NOW_MS = 1000;
 const SHOWN_CHARACTERS = 40;
 /** FULLWIDTH REVERSE SOLIDUS, which no parser takes for an escape. */
@@ -31,33 +33,41 @@ interface LineShape {
   readonly fields: readonly Member[];
   /** -1 if the row has no time of its own. */
   readonly time: number;
+  /** The index of TOPIC_TAG, or -1. */
+  readonly topic: number;
 }
 
 export class LineEncoder {
   private readonly measurement: string;
   private readonly tags: readonly string[];
-  private readonly rounded: (field: string) => void;
-  private shape: LineShape = { names: [], tags: [], fields: [], time: -1 };
+  private readonly types: FieldTypes;
+  private readonly notices: Notices;
+  private shape: LineShape = { names: [], tags: [], fields: [], time: -1, topic: -1 };
 
-  /** @param rounded called for an integer that has more digits than a float */
-  constructor(measurement: string, tags: readonly string[], rounded: (field: string) => void) {
+  constructor(measurement: string, tags: readonly string[], types: FieldTypes, notices: Notices) {
     this.measurement = measurement.replace(/[, ]/g, '\\$&');
-    this.tags = tags.toSorted();
-    this.rounded = rounded;
+    this.tags = tags;
+    this.types = types;
+    this.notices = notices;
   }
 
   /** null if the row has no field. Throws RowError if its time is none. */
   lineOf(row: ParsedRow): string | null {
-    const { names, values, sorts } = row;
+    const { names, values } = row;
     const shape = this.shapeOf(names);
+    const time = nanosecondsOf(row, shape.time);
     let fields = '';
     for (const [i, prefix] of shape.fields) {
-      const value = values[i];
-      // A word for a missing value would make the field one of text, and the server would then refuse its numbers.
-      if (value === null || sorts[i] === 'null') continue;
-      if (typeof value === 'bigint' && !isDouble(value)) this.rounded(names[i]);
-      const text = fieldOf(value);
-      if (text !== null) fields += (fields === '' ? ' ' : ',') + prefix + text;
+      // Version 3 takes no field with the name of a tag.
+      const value = names[i] === 'topic' && values[i] === values[shape.topic] ? null : this.valueOf(row, i);
+      if (value === null) continue;
+      const column = names[i];
+      const { name, type } = this.types.fieldFor(column, value, names);
+      if (name !== column) this.notices.once('TAB-BESIDE', { column, field: name });
+      if (type === 'float' && typeof value === 'bigint' && !isDouble(value))
+        this.notices.once('TAB-ROUNDED', { column });
+      fields +=
+        (fields === '' ? ' ' : ',') + (name === column ? prefix : `${escapeName(name)}=`) + literalOf(value, type);
     }
     if (fields === '') return null;
     let series = this.measurement;
@@ -66,31 +76,51 @@ export class LineEncoder {
       const text = value === null ? '' : plainText(value);
       if (text !== '') series += prefix + escapeName(text);
     }
-    return `${series}${fields} ${nanosecondsOf(row, shape.time)}`;
+    return `${series}${fields} ${time}`;
+  }
+
+  /** null if the point has no such field. */
+  private valueOf({ names, values, sorts }: ParsedRow, i: number): FieldValue | null {
+    const given = values[i];
+    // A word for a missing value must not make a field one of text, but it is a value like any other in such a field.
+    if (given === null || (sorts[i] === 'null' && this.types.typeOf(names[i]) !== 'string')) return null;
+    if (typeof given === 'boolean') return given;
+    if (typeof given === 'number' || typeof given === 'bigint') return Number.isFinite(Number(given)) ? given : null;
+    const text = plainText(given);
+    return typeof given === 'string' && !this.types.isText(names[i]) ? (numberIn(text) ?? text) : text;
   }
 
   private shapeOf(names: readonly string[]): LineShape {
     const { shape, tags } = this;
     if (shape.names.length === names.length && shape.names.every((name, i) => name === names[i])) return shape;
     const time = names.findIndex((name) => name.toLowerCase() === TIME);
+    const topic = names.indexOf(TOPIC_TAG);
+    const own = tags.filter((tag) => names.includes(tag) && (topic < 0 || tag !== 'topic'));
     this.shape = {
       names,
-      tags: tags.filter((tag) => names.includes(tag)).map((tag) => [names.indexOf(tag), `,${escapeName(tag)}=`]),
+      tags: [...own, ...(topic < 0 ? [] : ['topic'])]
+        .sort()
+        .map((tag) => [own.includes(tag) ? names.indexOf(tag) : topic, `,${escapeName(tag)}=`]),
       fields: names.flatMap((name, i): Member[] =>
-        i === time || tags.includes(name) ? [] : [[i, `${escapeName(name)}=`]],
+        i === time || i === topic || tags.includes(name) ? [] : [[i, `${escapeName(name)}=`]],
       ),
       time,
+      topic,
     };
     return this.shape;
   }
 }
 
-/** Every number is a float, or 21 after 20.5 would be a conflict of types. null if a float cannot hold it. */
-function fieldOf(value: Exclude<RowValue, null>): string | null {
-  if (typeof value === 'boolean') return String(value);
-  if (typeof value === 'number' || typeof value === 'bigint')
-    return Number.isFinite(Number(value)) ? String(Number(value)) : null;
-  return `"${onOneLine(plainText(value)).replace(/["\\]/g, '\\$&')}"`;
+/** The number that a device has sent in quotes. null also for more digits than a float has, which are an id. */
+function numberIn(text: string): number | null {
+  if (!isNumberText(text) || !Number.isFinite(Number(text))) return null;
+  return /^\s*[-+]?\d{16,}\s*$/.test(text) && !isDouble(BigInt(text.trim())) ? null : Number(text);
+}
+
+function literalOf(value: FieldValue, type: FieldType): string {
+  if (typeof value === 'string') return `"${onOneLine(value).replace(/["\\]/g, '\\$&')}"`;
+  if (type === 'integer' || type === 'unsigned') return `${BigInt(value)}${type[0]}`;
+  return String(type === 'float' ? Number(value) : value);
 }
 
 function plainText(value: Exclude<RowValue, null>): string {
@@ -114,11 +144,13 @@ function escapeName(text: string): string {
  * Points with the same tags and time overwrite each other. So a time of arrival gets the row's serial as its digits
  * below the millisecond, which are the same at each attempt. A time that the rule supplies stays exact.
  */
-function nanosecondsOf({ values, sorts, jobId, timeMs, shownMs }: ParsedRow, at: number): string {
+function nanosecondsOf({ values, sorts, jobId, timeMs, shownMs, isNow }: ParsedRow, at: number): string {
   const own = at < 0 || sorts[at] === 'null' ? null : values[at];
   if (own === null) return joined(timeMs, serialOf(jobId) % NS_PER_MS);
-  if (own instanceof Date)
-    return joined(own.getTime(), Math.abs(own.getTime() - shownMs) < NOW_MS ? serialOf(jobId) % NS_PER_MS : 0);
+  if (own instanceof Date) {
+    const isArrival = isNow ?? Math.abs(own.getTime() - shownMs) < NOW_MS;
+    return joined(own.getTime(), isArrival ? serialOf(jobId) % NS_PER_MS : 0);
+  }
   const utc = typeof own === 'object' || typeof own === 'boolean' ? null : timeInUtc(own, timeMs);
   if (utc === null) {
     const shown = cutText(textOf(own), SHOWN_CHARACTERS);

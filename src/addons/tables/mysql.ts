@@ -21,7 +21,7 @@ import {
   whereOf,
 } from './database.ts';
 import { bytesOf, MysqlConnection, type MysqlFailure } from './mysql-connection.ts';
-import { assignedBy, keyOf, replaces, type Upsert } from './newest.ts';
+import { assignedBy, assignment, keyOf, replaces, type Upsert } from './newest.ts';
 
 /** Data exception, integrity constraint, check option, and a trigger's SIGNAL. */
 const REFUSED_STATES = /^(22|23|44|45)/;
@@ -38,6 +38,8 @@ const REFUSED: readonly number[] = [
   // In a trigger: a query with several rows (two), and a signal (two).
   ...[1172, 1242, 1643, 1644],
 ];
+/** A key has a character that the character set of its column lacks. */
+const MIXED_COLLATIONS: readonly number[] = [1267, 1270, 1271];
 const DUPLICATE = 1062;
 const NO_TABLE = 1146;
 const COLUMN_EXISTS = 1060;
@@ -148,6 +150,25 @@ class MysqlTable implements TableDatabase {
     for (const upsert of upserts) await this.write(upsert.rows, upsert);
   }
 
+  async lookUp(
+    key: readonly DatabaseColumn[],
+    keys: readonly (readonly BoundValue[])[],
+    columns: readonly DatabaseColumn[],
+  ): Promise<(string | null)[][]> {
+    const values = keys.flatMap((one) => one.map((value, i) => boundOf(value, key[i])));
+    const texts = columns.map(({ name }, i) => `CAST(${ticked(name)} AS CHAR) AS c${i}`);
+    const sql = `SELECT ${texts} FROM ${this.table} WHERE (${key.map(({ name }) => ticked(name))})
+      IN (${keys.map(() => `(${key.map(() => '?')})`)})`;
+    await this.connection.connect();
+    if (!this.takes(values)) return [];
+    try {
+      return (await this.run<Record<string, string | null>>(sql, values)).map((row) => Object.values(row));
+    } catch (error) {
+      if (isRefusal(error) || MIXED_COLLATIONS.includes((error as MysqlFailure).errno ?? 0)) return [];
+      throw error;
+    }
+  }
+
   async find({ name }: DatabaseColumn, jobIds: readonly string[], where: readonly RowCondition[]): Promise<string[]> {
     const values: BoundValue[] = [];
     const column = ticked(name);
@@ -215,9 +236,7 @@ class MysqlTable implements TableDatabase {
     });
     const end = upsert === null ? '' : onDuplicate(upsert, values);
     await connection.connect();
-    // The server would close the connection, which looks like an outage.
-    if (values.length > SERVER_LIMITS.parameters || bytesOf(values) + SPARE_BYTES > connection.maxPacketBytes)
-      throw new RowError('refused', "the row is larger than the server's max_allowed_packet");
+    if (!this.takes(values)) throw new RowError('refused', "the row is larger than the server's max_allowed_packet");
     const sql = `INSERT INTO ${this.table} (${columns.map(({ name }) => ticked(name))}) VALUES ${tuples} ${end}`;
     // With a commit of its own, a statement that hangs is rolled back when we give it up.
     await connection.run(BEGIN);
@@ -227,8 +246,8 @@ class MysqlTable implements TableDatabase {
       isRight = upsert === null || (await this.hasOwnRows(upsert));
       await this.end(isRight ? 'COMMIT' : 'ROLLBACK');
     } catch (error) {
-      const { errno = 0, sqlState = '', message } = error as MysqlFailure;
-      if (!REFUSED_STATES.test(sqlState) && !REFUSED.includes(errno)) {
+      const { errno = 0, message } = error as MysqlFailure;
+      if (!isRefusal(error)) {
         connection.drop();
         throw error;
       }
@@ -237,6 +256,11 @@ class MysqlTable implements TableDatabase {
       throw new RowError(isRepeat ? 'repeat' : 'refused', message);
     }
     if (!isRight) throw new RowError('refused', OTHER_KEY);
+  }
+
+  /** At a larger statement, the server would close the connection, which looks like an outage. */
+  private takes(values: readonly BoundValue[]): boolean {
+    return values.length <= SERVER_LIMITS.parameters && bytesOf(values) + SPARE_BYTES <= this.connection.maxPacketBytes;
   }
 
   /** Whether each key has its row. MySQL also replaces a row that is equal by its collation, or in another index. */
@@ -286,9 +310,9 @@ export function openMysql(settings: ServerSettings, clock: Clock): TableDatabase
 function onDuplicate(upsert: Upsert, values: BoundValue[]): string {
   const fresh = (name: string): string => `VALUES(${ticked(name)})`;
   const dialect = { quote: ticked, stored: ticked, fresh, bind: binding(values) };
-  const assignments = assignedBy(upsert).map(({ name }) => {
-    const old = ticked(name);
-    return `${old} = IF(${fresh(name)} IS NOT NULL AND (${replaces(upsert, dialect)}), ${fresh(name)}, ${old})`;
+  const assignments = assignedBy(upsert).map((column) => {
+    const old = ticked(column.name);
+    return `${old} = IF(${replaces(upsert, dialect)}, ${assignment(upsert, column, dialect)}, ${old})`;
   });
   return `ON DUPLICATE KEY UPDATE ${assignments.join(', ')}`;
 }
@@ -299,6 +323,11 @@ function binding(values: BoundValue[]): (value: BoundValue, column: DatabaseColu
     values.push(boundOf(value, column));
     return '?';
   };
+}
+
+function isRefusal(error: unknown): boolean {
+  const { errno = 0, sqlState = '' } = error as MysqlFailure;
+  return REFUSED_STATES.test(sqlState) || REFUSED.includes(errno);
 }
 
 function ticked(name: string): string {

@@ -1,18 +1,26 @@
 // One row for each `key`: which rows of a batch have to be written, and the SQL by which one replaces another. Pure.
 //
-// A row replaces the stored one unless its time is older. A stored time in the future protects nothing, and a NULL
-// leaves its column alone. Writing some rows again, in their order, gives the same table, so it needs no job id.
+// A row replaces the stored one unless its time is older. A stored time in the future protects nothing. A NULL leaves
+// its column alone, unless it stands for a word for a missing value. Writing some rows again, in their order, gives the
+// same table, so it needs no job id.
 import { LATEST_MS } from '../../mqtt/arrival-time.ts';
 import type { BoundRow, BoundValue, DatabaseColumn } from './database.ts';
 import { fitted } from './fit.ts';
 
-export interface TimedRow extends BoundRow {
+interface UpsertManner {
+  /** The columns whose NULL replaces the stored value. */
+  readonly cleared?: readonly DatabaseColumn[];
+  /** The values are known to be the newest, whatever the stored time is. Only the time itself may be older. */
+  readonly isForced?: boolean;
+}
+
+export interface TimedRow extends BoundRow, UpsertManner {
   /** Infinity if it is unknown. */
   readonly timeMs: number;
 }
 
 /** One statement. Its rows have the same columns, and different keys. */
-export interface Upsert {
+export interface Upsert extends UpsertManner {
   readonly rows: readonly BoundRow[];
   readonly key: readonly DatabaseColumn[];
   /** null if the table has none; every row then replaces the stored one. */
@@ -37,14 +45,22 @@ export function upsertsOf(rows: readonly TimedRow[], table: Omit<Upsert, 'rows'>
     const key = JSON.stringify(keyOf(row, table.key).map(String));
     byKey.set(key, withRow(byKey.get(key) ?? [], row, table.nowMs));
   }
-  const rounds: Map<BoundRow['columns'], BoundRow[]>[] = [];
+  const rounds: Map<string, Upsert & { readonly rows: BoundRow[] }>[] = [];
+  const shapes = [...new Set(rows.map(({ columns }) => columns))];
   for (const ofKey of byKey.values())
     for (const [i, row] of ofKey.entries()) {
+      const { columns, cleared, isForced } = row;
+      const manner = `${shapes.indexOf(columns)} ${isForced} ${cleared?.map((one) => columns.indexOf(one))}`;
       rounds[i] ??= new Map();
-      if (!rounds[i].has(row.columns)) rounds[i].set(row.columns, []);
-      rounds[i].get(row.columns)?.push(row);
+      if (!rounds[i].has(manner)) rounds[i].set(manner, { ...table, cleared, isForced, rows: [] });
+      rounds[i].get(manner)?.rows.push(row);
     }
-  return rounds.flatMap((round) => [...round.values()].map((alike) => ({ ...table, rows: alike })));
+  return rounds.flatMap((round) => [...round.values()]);
+}
+
+/** Whether a stored time keeps out a row of this time. */
+export function isOlder(timeMs: number, storedMs: number | undefined, nowMs: number): boolean {
+  return storedMs !== undefined && timeMs < storedMs && storedMs <= nowMs;
 }
 
 export function keyOf({ columns, values }: BoundRow, key: readonly DatabaseColumn[]): BoundValue[] {
@@ -53,44 +69,64 @@ export function keyOf({ columns, values }: BoundRow, key: readonly DatabaseColum
 
 /** The rows of one key with a further one, less those that would leave no trace whatever is stored. */
 function withRow(earlier: TimedRow[], row: TimedRow, nowMs: number): TimedRow[] {
-  const last = earlier.at(-1);
-  if (last !== undefined && row.timeMs < last.timeMs) return last.timeMs > nowMs ? [...earlier, row] : earlier;
-  // A row from the future lets an older one in behind it, so it may leave that trace.
-  const isNeeded = (one: TimedRow, i: number): boolean => earlier[i + 1]?.timeMs < one.timeMs || !covers(row, one);
+  if (row.isForced !== true && isOlder(row.timeMs, earlier.at(-1)?.timeMs, nowMs)) return earlier;
+  const isNeeded = (one: TimedRow, i: number): boolean =>
+    one.timeMs > row.timeMs ||
+    // A row from the future lets an older one in behind it.
+    (one.timeMs > nowMs && earlier[i + 1]?.timeMs < one.timeMs) ||
+    (one.isForced === true && row.isForced !== true) ||
+    one.columns.some((column) => assigns(one, column) && !assigns(row, column));
   return [...earlier.filter(isNeeded), row];
 }
 
-function covers(later: BoundRow, { columns, values }: BoundRow): boolean {
-  return columns.every(
-    (column, i) => values[i] === null || (later.values[later.columns.indexOf(column)] ?? null) !== null,
-  );
+function assigns({ columns, values, cleared }: TimedRow, column: DatabaseColumn): boolean {
+  return (values[columns.indexOf(column)] ?? null) !== null || cleared?.includes(column) === true;
 }
 
 /** The columns that an upsert assigns. The time comes last, since MySQL's assignments see each other. */
 export function assignedBy({ rows: [{ columns }], key, time }: Upsert): DatabaseColumn[] {
-  const others = columns.filter((column) => column !== time && !key.includes(column));
+  const others = columns.filter((column) => column !== time && column.isKept !== true && !key.includes(column));
   // A statement needs one assignment, even if the key is all that a row has.
   return time !== null ? [...others, time] : others.length > 0 ? others : [key[0]];
 }
 
+/** The value that an upsert gives a column of the stored row, if the new row replaces that. */
+export function assignment(upsert: Upsert, column: DatabaseColumn, dialect: UpsertDialect): string {
+  const [old, fresh] = [dialect.stored(column.name), dialect.fresh(column.name)];
+  if (column === upsert.time && upsert.isForced === true)
+    return `CASE WHEN ${isNewer(upsert, dialect)} THEN ${fresh} ELSE ${old} END`;
+  return upsert.cleared?.includes(column) ? 'NULL' : `coalesce(${fresh}, ${old})`;
+}
+
 /** The condition under which the new row replaces the stored one. */
-export function replaces({ time, nowMs }: Upsert, { stored, fresh, bind }: UpsertDialect): string {
+export function replaces(upsert: Upsert, dialect: UpsertDialect): string {
+  return upsert.isForced === true ? 'TRUE' : isNewer(upsert, dialect);
+}
+
+function isNewer({ time, nowMs }: Upsert, { stored, fresh, bind }: UpsertDialect): string {
   if (time === null) return 'TRUE';
   const old = stored(time.name);
   const now = fitted(new Date(nowMs), time, () => {});
-  const tests = [`${old} IS NULL`, `${old} <= ${fresh(time.name)}`, `${old} > ${bind(now, time)}`];
-  // A rule may fill a column of milliseconds with a device's seconds.
-  if (typeof now === 'number' && time.isNarrow !== true)
-    tests.push(`${old} > ${bind(Math.ceil(nowMs / 1000), time)} AND ${old} < ${LATEST_MS / 1000}`);
-  return tests.join(' OR ');
+  const tests = [`${old} IS NULL`, `${old} <= ${fresh(time.name)}`];
+  if (typeof now !== 'number' || time.isNarrow === true) return [...tests, `${old} > ${bind(now, time)}`].join(' OR ');
+  // A rule may fill a column of milliseconds with a device's time in any unit, which its size tells.
+  const seconds = BigInt(LATEST_MS / 1000);
+  const future = [1n, 1000n, 1_000_000n].map(
+    (unit) => `${old} > ${bind((BigInt(now) * unit + 999n) / 1000n, time)} AND ${old} < ${seconds * unit}`,
+  );
+  return [
+    ...tests,
+    ...future,
+    `${old} > ${bind(BigInt(now) * 1_000_000n, time)}`,
+    // The gateway has put the arrival in place of a device's seconds.
+    `${old} >= ${seconds} AND ${fresh(time.name)} < ${seconds} AND ${old} / 1000 <= ${fresh(time.name)}`,
+  ].join(' OR ');
 }
 
 /** The end of the INSERT in SQLite and PostgreSQL. */
 export function onConflict(upsert: Upsert, dialect: UpsertDialect): string {
-  const { quote, stored, fresh } = dialect;
-  const assignments = assignedBy(upsert).map(
-    ({ name }) => `${quote(name)} = coalesce(${fresh(name)}, ${stored(name)})`,
-  );
+  const { quote } = dialect;
+  const assignments = assignedBy(upsert).map((one) => `${quote(one.name)} = ${assignment(upsert, one, dialect)}`);
   return `ON CONFLICT (${upsert.key.map(({ name }) => quote(name))}) DO UPDATE SET ${assignments.join(', ')}
     WHERE ${replaces(upsert, dialect)}`;
 }

@@ -1,7 +1,10 @@
 // What a table's writer has for the log. It may run in a thread, so its notices travel with its next outcome.
 
+type NoticeName =
+  'CREATED' | 'COLUMN' | 'REPEATS' | 'ROUNDED' | 'MIXED' | 'KEEP' | 'READERS' | 'EMPTY' | 'OLDER' | 'BESIDE';
+
 export interface TableNotice {
-  readonly id: `TAB-${'CREATED' | 'COLUMN' | 'REPEATS' | 'ROUNDED' | 'MIXED' | 'KEEP' | 'READERS' | 'EMPTY'}`;
+  readonly id: `TAB-${NoticeName}`;
   readonly fields: Readonly<Record<string, string>>;
 }
 

@@ -186,6 +186,26 @@ class PostgresTable implements TableDatabase {
     for (const upsert of upserts) await this.write(upsert.rows, upsert);
   }
 
+  async lookUp(
+    key: readonly DatabaseColumn[],
+    keys: readonly (readonly BoundValue[])[],
+    columns: readonly DatabaseColumn[],
+  ): Promise<(string | null)[][]> {
+    const names = key.map(({ name }) => quoted(name));
+    const values: BoundValue[] = [];
+    // The first row gives the parameters the types of their columns, and matches nothing.
+    const typed = names.map((name) => `(SELECT ${name} FROM ${this.table} LIMIT 0)`);
+    const wanted = keys.map((one) => `(${one.map((value) => `$${values.push(value)}`)})`);
+    const texts = columns.map(({ name }, i) => `to_json(${quoted(name)}) #>> '{}' AS c${i}`);
+    const sql = `SELECT ${texts} FROM ${this.table} WHERE (${names}) IN (VALUES (${typed}), ${wanted})`;
+    try {
+      return (await this.query<Record<string, string | null>>(sql, values)).map((row) => Object.values(row));
+    } catch (error) {
+      if (REFUSED.test(causeOf(error).code ?? '')) return [];
+      throw error;
+    }
+  }
+
   async find({ name }: DatabaseColumn, jobIds: readonly string[], where: readonly RowCondition[]): Promise<string[]> {
     const values: unknown[] = [jobIds];
     const sql = `SELECT ${quoted(name)} AS id ${this.from(where, values)} AND ${quoted(name)} = ANY ($1)`;
@@ -259,7 +279,8 @@ class PostgresTable implements TableDatabase {
     const { watched } = this;
     const returning = watched === null ? '' : `RETURNING ${quoted(watched.name)}::text AS serial`;
     try {
-      const sql = `INSERT INTO ${this.table} AS stored ${names} VALUES ${tuples.join(',')} ${end} ${returning}`;
+      const overriding = columns.some(({ isKept }) => isKept) ? 'OVERRIDING SYSTEM VALUE' : '';
+      const sql = `INSERT INTO ${this.table} AS stored ${names} ${overriding} VALUES ${tuples} ${end} ${returning}`;
       const { answerMs, idleSeconds } = SERVER_LIMITS;
       const given = await changing(
         this.connection.transact<{ serial: string | null }>(sql, values, answerMs, idleSeconds),

@@ -1,4 +1,5 @@
 // A table in an SQLite file. Sources: https://www.sqlite.org/datatype3.html, rescode.html and pragma.html.
+import { writeJson } from '../../base/text/json.ts';
 import { isMissing, JOB_ID, ROW_ID, TIME } from '../../formats/row.ts';
 import { type Database, rollBack, SqliteError, type Statement, transaction } from '../../store/sqlite/driver.ts';
 import {
@@ -53,7 +54,7 @@ export class SqliteTable implements TableDatabase {
   private readonly name: string;
   private readonly table: string;
   /** By their text: libsql frees a statement only when it is collected. */
-  private readonly inserts = new Map<string, Statement>();
+  private readonly statements = new Map<string, Statement>();
   /** The columns of numbers that were found without text. We write none into them, so one look is enough. */
   private readonly textless = new Set<string>();
 
@@ -134,6 +135,26 @@ export class SqliteTable implements TableDatabase {
     this.write(parts);
   }
 
+  async lookUp(
+    key: readonly DatabaseColumn[],
+    keys: readonly (readonly BoundValue[])[],
+    columns: readonly DatabaseColumn[],
+  ): Promise<(string | null)[][]> {
+    // Qualified, since SQLite would take the quoted name of a column that is gone for a text.
+    const own = ({ name }: DatabaseColumn): string => `stored.${quoted(name)}`;
+    const sql = `SELECT json_group_array(json_array(${columns.map((one) => `CAST(${own(one)} AS TEXT)`)}))
+      FROM json_each(?) AS wanted CROSS JOIN ${this.table} AS stored
+      ON ${key.map((one, i) => `${own(one)} = wanted.value ->> ${i}`).join(' AND ')}`;
+    return this.file.use((db) => {
+      const statement = this.statements.get(sql) ?? changing(() => db.prepare(sql, true));
+      // In libsql, a statement that has failed stays unusable.
+      this.statements.delete(sql);
+      const [[found]] = changing(() => statement.all([writeJson(keys)]));
+      this.statements.set(sql, statement);
+      return JSON.parse(String(found));
+    });
+  }
+
   async find({ name }: DatabaseColumn, jobIds: readonly string[], where: readonly RowCondition[]): Promise<string[]> {
     const { sql, values } = conditionOf(where);
     const ids = `SELECT ${quoted(name)} FROM ${this.table} WHERE ${sql}
@@ -206,8 +227,8 @@ export class SqliteTable implements TableDatabase {
         for (const { columns, values } of rows) {
           if (last === null || last.columns !== columns) {
             sql = `${this.insertOf(columns)} ${end}`;
-            last = { columns, statement: this.inserts.get(sql) ?? db.prepare(sql, false) };
-            this.inserts.set(sql, last.statement);
+            last = { columns, statement: this.statements.get(sql) ?? db.prepare(sql, false) };
+            this.statements.set(sql, last.statement);
           }
           last.statement.run(more.length === 0 ? values : [...values, ...more]);
         }
@@ -216,7 +237,7 @@ export class SqliteTable implements TableDatabase {
         transaction(db, () => parts.forEach(insert));
       } catch (error) {
         // In libsql, a statement that has failed stays unusable.
-        this.inserts.delete(sql);
+        this.statements.delete(sql);
         throw classified(error, () => compiles(db, sql));
       }
     });

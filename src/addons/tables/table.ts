@@ -5,10 +5,11 @@ import type { MetricSpec, Metrics } from '../../base/metrics.ts';
 import { receiverParty, TABLE_KIND } from '../../base/receivers.ts';
 import type { Engine } from '../../broker/broker.ts';
 import type { TableConfig } from '../../config/config.ts';
+import { withTopicTag } from '../../formats/row.ts';
 import type { ArrivalTime } from '../../mqtt/arrival-time.ts';
 import { Message, type Publication } from '../../mqtt/message.ts';
 import { limitsOf, type Queue, type QueueDrop } from '../../queue/queue.ts';
-import type { RuleTarget } from '../rules/rules.ts';
+import type { FillingRule, RuleTarget } from '../rules/rules.ts';
 import { QueueSink } from '../sink/sink.ts';
 import { Ageing } from './ageing.ts';
 import type { TableNotice } from './notices.ts';
@@ -27,6 +28,7 @@ export interface TableParts {
   readonly unconfirmed: () => void;
   /** The columns of a table that rules fill, in lower case. */
   readonly filledOf: (table: string) => readonly string[];
+  readonly ruleNamed: (name: string) => FillingRule | undefined;
 }
 
 export const TABLE_METRICS = {
@@ -44,7 +46,7 @@ export const TABLE_METRICS = {
   },
   skipped: {
     name: 'tidegate_table_skipped_total',
-    text: 'Rows without any field, of which InfluxDB gets no point',
+    text: 'Rows that are older than the stored row of their key, or have no field for InfluxDB',
     type: 'counter',
     unit: 'items',
   },
@@ -92,7 +94,10 @@ export class RunningTable implements RuleTarget {
       clock,
       written: metrics.cell(TABLE_METRICS.written, labels),
       failures: metrics.cell(TABLE_METRICS.failures, labels),
-      skipped: settings.server === 'influx' ? metrics.cell(TABLE_METRICS.skipped, labels) : { value: 0 },
+      skipped:
+        settings.server === 'influx' || settings.key?.length
+          ? metrics.cell(TABLE_METRICS.skipped, labels)
+          : { value: 0 },
       notice: (notice) => this.notice(notice),
     });
     for (const reason of USUAL_DROPS) metrics.cell(TABLE_METRICS.dropped, { ...labels, reason });
@@ -114,13 +119,24 @@ export class RunningTable implements RuleTarget {
 
   /** The payload is a row (formats/row.ts). It is a record of what has happened, so it does not expire. */
   take(result: Publication, arrived: ArrivalTime | null): void {
-    const row = new Message(result.topic, Buffer.from(result.payload()), result.qos, false, null, 0, result.origin);
+    const payload = Buffer.from(result.payload());
+    const tagged = this.lacksTopic(result) ? Buffer.from(withTopicTag(payload.toString(), result.topic)) : payload;
+    const row = new Message(result.topic, tagged, result.qos, false, null, 0, result.origin);
     this.sink.take(result, row, this.times.labelOf(result, arrived), result.promised);
   }
 
   async stop(deadlineMs: number): Promise<void> {
     await this.sink.stop(deadlineMs);
     if (this.queue.user === null) this.queue.resetCarry();
+  }
+
+  /** Whether the point would overwrite those that the same window has for other topics. */
+  private lacksTopic({ origin }: Publication): boolean {
+    const { server, tags } = this.settings;
+    const rule = server === 'influx' ? this.parts.ruleNamed(origin.clientId.slice('rule:'.length)) : undefined;
+    return (
+      rule?.sumsTopics === true && !rule.columns.some(({ name, readsTopic }) => readsTopic && tags?.includes(name))
+    );
   }
 
   private dropped(reason: QueueDrop, rows: number): void {

@@ -6,8 +6,10 @@
 import { existsSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
 import { within } from '../../base/clock.ts';
-import type { RuleOptions } from '../rules/rules.ts';
+import type { FillingRule } from '../rules/rules.ts';
 import { Ageing } from './ageing.ts';
+import { ColumnTimes, TIMES_TABLE } from './column-times.ts';
+import { FIELDS_TABLE } from './field-types.ts';
 import { serverOpener } from './servers.ts';
 import { RunningTable, type TableParts, type TableSettings } from './table.ts';
 import { SqliteThreads } from './threads.ts';
@@ -17,8 +19,7 @@ import { type RowWriter, TableWriter, unavailable } from './writer.ts';
 const REMOVED_DRAIN_MS = 2000;
 /** How long a dry run waits for a database to count rows. */
 const FORECAST_MS = 5000;
-
-export type FillingRule = Pick<RuleOptions, 'toTable' | 'set'>;
+const NO_RULES: readonly FillingRule[] = [];
 
 export interface TablesChange {
   /** The names of the running tables that it replaces or removes. */
@@ -33,15 +34,23 @@ export class Tables {
   private readonly running = new Map<string, RunningTable>();
   /** Removed tables still take what their rules release when those stop. */
   private readonly leaving = new Map<string, { readonly table: RunningTable; readonly left: Promise<void> }>();
-  private rules: readonly FillingRule[] = [];
+  /** By table. One that has lost its last rule keeps them, since their rows may still wait. */
+  private readonly rules = new Map<string, readonly FillingRule[]>();
+  /** By name, also those that were removed: they send their open windows afterwards. */
+  private readonly knownRules = new Map<string, FillingRule>();
 
-  constructor(parts: Omit<TableParts, 'unconfirmed' | 'filledOf'>) {
+  constructor(parts: Omit<TableParts, 'unconfirmed' | 'filledOf' | 'ruleNamed'>) {
     let hasWarned = false;
     const unconfirmed = (): void => {
       if (!hasWarned) parts.log('warn', 'TAB-CLOCK');
       hasWarned = true;
     };
-    this.parts = { ...parts, unconfirmed, filledOf: (table) => filledBy(this.rules, table) };
+    this.parts = {
+      ...parts,
+      unconfirmed,
+      filledOf: (table) => filledBy(this.rulesOf(table), table),
+      ruleNamed: (name) => this.knownRules.get(name),
+    };
   }
 
   /** What is wrong with the tables that still take rows. */
@@ -61,7 +70,7 @@ export class Tables {
     return {
       restarts: [...changed.map(({ name }) => name).filter((name) => this.running.has(name)), ...removed],
       commit: () => {
-        this.rules = rules;
+        this.takeRules(wanted, rules);
         for (const [i, settings] of changed.entries()) {
           const before = this.find(settings.name) ?? null;
           this.running.set(settings.name, new RunningTable(settings, writers[i], before, this.parts));
@@ -82,6 +91,22 @@ export class Tables {
   async stop(deadlineMs: number): Promise<void> {
     for (const name of [...this.running.keys()]) this.remove(name, deadlineMs);
     await Promise.all([...this.leaving.values()].map(({ left }) => left));
+  }
+
+  private rulesOf(table: string): readonly FillingRule[] {
+    return this.rules.get(table) ?? NO_RULES;
+  }
+
+  private takeRules(wanted: readonly TableSettings[], rules: readonly FillingRule[]): void {
+    const { tables: state } = this.parts.broker;
+    for (const rule of rules) this.knownRules.set(rule.name, rule);
+    for (const { name } of wanted) {
+      const own = rules.filter(({ table }) => table === name);
+      if (own.length > 0) this.rules.set(name, own);
+    }
+    for (const stored of [...state.all.keys()])
+      for (const prefix of [FIELDS_TABLE, TIMES_TABLE])
+        if (stored.startsWith(prefix) && !wanted.some(({ name }) => prefix + name === stored)) state.clear(stored);
   }
 
   private changedOf(wanted: readonly TableSettings[]): TableSettings[] {
@@ -117,14 +142,18 @@ export class Tables {
   }
 
   private async writerOf(settings: TableSettings): Promise<RowWriter> {
-    const { clock } = this.parts;
-    if (settings.server === null) return this.threads.writerOf(settings);
-    if (settings.server === 'influx') return new (await import('./influx.ts')).InfluxWriter(settings, clock);
-    const open = await serverOpener(settings.server);
-    return new TableWriter(open(settings, clock), settings, () => clock.mono());
+    const { clock, broker } = this.parts;
+    const { name, server, key } = settings;
+    const memory = { state: broker.tables, rules: () => this.rulesOf(name) };
+    if (server === 'influx') return new (await import('./influx.ts')).InfluxWriter(settings, clock, memory);
+    const writer =
+      server === null
+        ? this.threads.writerOf(settings)
+        : new TableWriter((await serverOpener(server))(settings, clock), settings, () => clock.mono());
+    return key?.length ? new ColumnTimes(name, key, { ...memory, writer }) : writer;
   }
 }
 
 function filledBy(rules: readonly FillingRule[], table: string): string[] {
-  return rules.flatMap(({ toTable, set }) => (toTable === table ? set.map(([name]) => name.toLowerCase()) : []));
+  return rules.flatMap((rule) => (rule.table === table ? rule.columns.map(({ name }) => name.toLowerCase()) : []));
 }

@@ -5,7 +5,8 @@
 // job ids of the next rows are looked up. If the lookup misses a commit that is still under way, the unique index stops
 // the repeat. A table with a `key` needs neither (newest.ts).
 import { errorText } from '../../base/errors.ts';
-import { parseRow, readRowValue } from '../../formats/row.ts';
+import { isRecord } from '../../base/text/json.ts';
+import { parseRow, readRowValue, TIME } from '../../formats/row.ts';
 import type { FailureHints } from '../../queue/delivery.ts';
 import { type ColumnWatch, type ParsedRow, RowBinder } from './binder.ts';
 import { RowError, type TableDatabase, type TableLayout } from './database.ts';
@@ -14,6 +15,7 @@ import { knownJobIds } from './lookup.ts';
 import { type TimedRow, upsertsOf } from './newest.ts';
 import { Notices, type TableNotice } from './notices.ts';
 import { type AgeNews, Pruner, type PruningForecast, type Retention, type TrimOrder } from './pruner.ts';
+import { compareWithStored } from './stored-rows.ts';
 
 /** Parallel lists, which pass to a thread faster than objects. */
 export interface RowBatch {
@@ -23,6 +25,7 @@ export interface RowBatch {
   /** As in ParsedRow. */
   readonly timesMs: readonly number[];
   readonly shownMs: readonly number[];
+  readonly outdated?: readonly ParsedRow['outdated'][];
   /** The wall-clock time of this attempt. */
   readonly nowMs: number;
   /** The queue has room for the rows that come while the database rests. */
@@ -39,7 +42,7 @@ export interface WriteOutcome extends AgeNews {
   readonly settled: number;
   /** The reasons, by the index of the row. */
   readonly refused: ReadonlyMap<number, string>;
-  /** The indexes of the rows that have nothing to store. */
+  /** The indexes of the rows that have nothing to store, or are older than the row of their key. */
   readonly skipped?: ReadonlySet<number>;
   /** Why the database is unavailable; null if it is not. */
   readonly problem: string | null;
@@ -105,6 +108,7 @@ interface Progress {
   /** null: the row is refused, or in the table already. */
   readonly open: (ParsedRow | null)[];
   readonly refused: Map<number, string>;
+  readonly skipped: Set<number>;
   readonly nowMs: number;
   settled: number;
 }
@@ -153,7 +157,7 @@ export class TableWriter implements RowWriter {
 
   async trim(order: TrimOrder): Promise<WriteOutcome> {
     await this.pruner.step(order);
-    return this.outcome({ settled: 0, refused: new Map(), rows: [] }, null);
+    return this.outcome({ settled: 0, refused: new Map(), skipped: new Set(), rows: [] }, null);
   }
 
   async forecast(order: TrimOrder): Promise<WriteOutcome> {
@@ -174,9 +178,9 @@ export class TableWriter implements RowWriter {
   private async writeAtOnce(progress: Progress): Promise<boolean> {
     try {
       const binder = await this.prepare(progress);
-      const rows = progress.open.filter((row) => row !== null).map((row) => binder.bind(row, this.watch));
-      if (!binder.layout.isAtomic && rows.length > 1) return false;
-      await this.insert(rows, binder, progress.nowMs);
+      const rows = progress.open.map((row) => row && binder.bind(row, this.watch));
+      if (!binder.layout.isAtomic && rows.filter((row) => row !== null).length > 1) return false;
+      await this.insert(rows, binder, progress);
     } catch (error) {
       if (!(error instanceof RowError)) throw error;
       this.binder = null;
@@ -205,11 +209,7 @@ export class TableWriter implements RowWriter {
     for (let n = 0, size = maxSize; n < MAX_STATEMENTS && progress.settled < open.length; n++) {
       const part = bound.slice(progress.settled, progress.settled + size);
       try {
-        await this.insert(
-          part.filter((row) => row !== null),
-          binder,
-          progress.nowMs,
-        );
+        await this.insert(part, binder, progress);
         size = Math.min(maxSize, size * 2);
       } catch (error) {
         if (!(error instanceof RowError) || error.fault === 'changed') throw error;
@@ -221,9 +221,18 @@ export class TableWriter implements RowWriter {
     }
   }
 
-  private async insert(rows: readonly TimedRow[], { key, time }: RowBinder, nowMs: number): Promise<void> {
-    if (rows.length === 0) return;
-    await (key.length === 0 ? this.database.insert(rows) : this.database.upsert(upsertsOf(rows, { key, time, nowMs })));
+  /** @param part the rows from `progress.settled` on */
+  private async insert(part: readonly (TimedRow | null)[], binder: RowBinder, progress: Progress): Promise<void> {
+    const { database } = this;
+    const { key, time } = binder;
+    const { nowMs, settled, skipped } = progress;
+    const given = part.filter((row) => row !== null);
+    if (given.length === 0) return;
+    if (key.length === 0) return database.insert(given);
+    const { rows, older } = await compareWithStored(database, given, binder, nowMs);
+    await database.upsert(upsertsOf(rows, { key, time, nowMs }));
+    for (const row of older) skipped.add(settled + part.indexOf(row));
+    if (older.length > 0) this.notices.once('TAB-OLDER', {});
   }
 
   /** Gives the table all that these rows need, and closes those that it has already. */
@@ -263,30 +272,43 @@ export class TableWriter implements RowWriter {
     return this.binder;
   }
 
-  private outcome({ settled, refused, rows }: Omit<Progress, 'open' | 'nowMs'>, problem: string | null): WriteOutcome {
+  private outcome(progress: Omit<Progress, 'open' | 'nowMs'>, problem: string | null): WriteOutcome {
+    const { settled, refused, skipped, rows } = progress;
     const { pruner } = this;
     const notices = this.notices.take();
     const news = pruner.wrote(rows, settled);
     // A pass goes on while rows fail, since it may be making the room that they lack.
     const needsTrim = pruner.isRunning || (problem === null && pruner.isDue);
-    return { settled, refused, problem, warning: this.database.warning ?? null, needsTrim, notices, ...news };
+    return { settled, refused, skipped, problem, warning: this.database.warning ?? null, needsTrim, notices, ...news };
   }
 }
 
 /** A row that cannot be read is null, and refused. */
-export function parseBatch({ rows, jobIds, timesMs, shownMs, nowMs }: RowBatch): Progress {
+export function parseBatch({ rows, jobIds, timesMs, shownMs, outdated, nowMs }: RowBatch): Progress {
   const refused = new Map<number, string>();
   const open = rows.map((text, i): ParsedRow | null => {
     try {
       const members = parseRow(text);
       const [names, values] = [Object.keys(members), Object.values(members).map(readRowValue)];
       const sorts = values.map((value, at) => sortOf(value, typeof members[names[at]] === 'object'));
-      return { jobId: jobIds[i], timeMs: timesMs[i], shownMs: shownMs[i], names, values, sorts };
+      const isMissing = (name: string, at: number): boolean => values[at] === null && members[name] !== null;
+      const time = members[names.find((name, at) => sorts[at] === 'time' && name.toLowerCase() === TIME) ?? ''];
+      return {
+        jobId: jobIds[i],
+        timeMs: timesMs[i],
+        shownMs: shownMs[i],
+        names,
+        values,
+        sorts,
+        missing: names.filter(isMissing),
+        isNow: isRecord(time) && typeof time.now === 'boolean' ? time.now : null,
+        outdated: outdated?.[i] ?? null,
+      };
     } catch (error) {
       // A value may also be nested too deeply for the stack.
       refused.set(i, errorText(error));
       return null;
     }
   });
-  return { rows: [...open], open, refused, nowMs, settled: 0 };
+  return { rows: [...open], open, refused, skipped: new Set(), nowMs, settled: 0 };
 }

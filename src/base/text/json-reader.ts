@@ -7,6 +7,8 @@ const [BEGIN_ARRAY, END_ARRAY, BEGIN_OBJECT, END_OBJECT] = [0x5b, 0x5d, 0x7b, 0x
 const NUMBER = /-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?(?:[eE][+-]?[0-9]+)?/y;
 const LONG_INTEGER = /-?[1-9][0-9]{15,19}(?![0-9.eE])/y;
 const LITERALS = Object.entries({ true: true, false: false, null: null });
+/** Python writes these for floats that JSON has no form for. */
+const LAX_LITERALS = [...LITERALS, ...Object.entries({ NaN: null, Infinity: null, '-Infinity': null })];
 const MOST = 2n ** 64n;
 const LEAST = -(2n ** 63n);
 const MOST_SAFE = BigInt(Number.MAX_SAFE_INTEGER);
@@ -23,14 +25,15 @@ type Container = unknown[] | Record<string, unknown>;
 /**
  * Accepts what JSON.parse accepts, and throws for the rest.
  * @param exact whether an integer beyond 2^53 becomes a bigint if it fits in 64 bits
+ * @param isLax NaN and the infinities are accepted too, as null
  */
-export function readJson(text: string, exact: boolean): unknown {
-  return new Reader(text, exact).document();
+export function readJson(text: string, exact: boolean, isLax = false): unknown {
+  return new Reader(text, exact, isLax).document();
 }
 
 /** The position at which a text stops being JSON; -1 if it is JSON. */
-export function jsonErrorAt(text: string): number {
-  const reader = new Reader(text, false);
+export function jsonErrorAt(text: string, isLax = false): number {
+  const reader = new Reader(text, false, isLax);
   try {
     reader.document();
     return -1;
@@ -86,9 +89,11 @@ function closingQuote(text: string, start: number): number {
 class Reader {
   private readonly text: string;
   private readonly exact: boolean;
+  private readonly literals: typeof LITERALS;
   at = 0;
 
-  constructor(text: string, exact: boolean) {
+  constructor(text: string, exact: boolean, isLax: boolean) {
+    this.literals = isLax ? LAX_LITERALS : LITERALS;
     this.text = text;
     this.exact = exact;
   }
@@ -167,7 +172,7 @@ class Reader {
   }
 
   private literal(): boolean | null {
-    const [word, value] = LITERALS.find(([one]) => this.text.startsWith(one, this.at)) ?? this.fail();
+    const [word, value] = this.literals.find(([one]) => this.text.startsWith(one, this.at)) ?? this.fail();
     this.at += word.length;
     return value;
   }

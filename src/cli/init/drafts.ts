@@ -104,29 +104,28 @@ ${STORE}${CONSOLE}
 tables.raw { path = "data/raw.db", keep = "7 days" }
 rules.raw { from = ["tele/+/SENSOR", "sensor/+/+"], to_table = raw }
 
-# One row for each device, with its newest values. An old reading from a buffer does not replace them.
+# One row for each device, with its newest values.
 tables.newest { path = "data/newest.db", key = ["device"] }
 rules.newest_energy {
   from = ["tele/+/SENSOR"]
   set {
-    device = "topic.split('/')[1]", time = "payload.Time"
+    device = "topic.split('/')[1]"
     power = "double(payload.ENERGY.Power)", total = "double(payload.ENERGY.Total)"
   }
   to_table = newest
 }
 rules.newest_heat {
   from = ["sensor/+/heat"]
-  set = { device = "topic.split('/')[1]", time = "now", heat = "double(payload)" }
+  set = { device = "topic.split('/')[1]", heat = "double(payload)" }
   to_table = newest
 }
 
-# The minutes of nested JSON, by the meter's own time: one result for each number but the counter.
+# The minutes of nested JSON, by their time of arrival: one result for each number but the counter.
 rules.minute_json {
   from   = ["tele/+/SENSOR"]
   each   = "flatten(payload)"
   where  = "key != 'ENERGY_Total'"
   window = 1m
-  time   = "payload.Time"
   to     = "minute/{1}/{key}"
 }
 # The minutes of the counter: what was used, also if the counter is reset.
@@ -134,11 +133,10 @@ rules.minute_counter {
   from   = ["tele/+/SENSOR"]
   window = 1m
   value  = "payload.ENERGY.Total"
-  time   = "payload.Time"
   set    = { time = "start", increase = "round(increase, 6)" }
   to     = "minute/{1}/kwh"
 }
-# The minutes of bare numbers, by their time of arrival.
+# The minutes of bare numbers.
 rules.minute_plain { from = ["sensor/+/+"], window = 1m, to = "minute/{1}/{2}" }
 
 # Only the minutes leave this machine. While the line is down, they wait in the store.
@@ -166,7 +164,6 @@ rules.five_minutes {
   from   = ["tele/+/SENSOR"]
   window = 5m
   value  = "payload.ENERGY.Power"
-  time   = "payload.Time"
   to     = "five/{1}/power"
 }
 rules.too_high {

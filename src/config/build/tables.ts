@@ -26,7 +26,7 @@ const MERGED_ITEMS =
   'the items of a rule with each and window would overwrite each other; ' +
   'add the column "key", or one that set fills with key';
 const MIXED_TIMES =
-  'has no time, but another rule of its table has one, whose rows would count as older and be ignored; ' +
+  'has no time, but another rule that fills the same column has one, whose values would count as older; ' +
   'give time to all of them or to none, or write time = "now" here if they never fill the same row';
 
 type TableBlock = ValueOf<typeof TABLE>;
@@ -96,11 +96,14 @@ function checkKey(block: TableBlock, rules: readonly RuleBlock[], sink: Sink): v
   }
   if (key.length === 0) return;
   for (const rule of rules) if (mergesItems(rule, key)) sink.refuse(block, 'key', MERGED_ITEMS);
-  // A row has one time, and a device's is nearly always older than the last arrival.
+  // A device's time is nearly always older than the last arrival.
   const isTimed = (rule: RuleBlock): boolean =>
     rule.window > 0 || rule.set.some(([name]) => name.toLowerCase() === TIME);
-  for (const rule of rules.some(isTimed) ? rules.filter((one) => !isTimed(one)) : [])
-    sink.refuse(rule, 'set', MIXED_TIMES);
+  const lower = (names: readonly string[]): string[] => names.map((name) => name.toLowerCase());
+  const timed = lower(rules.filter(isTimed).flatMap(columnsOf)).filter((name) => !lower(key).includes(name));
+  for (const rule of rules)
+    if (!isTimed(rule) && lower(columnsOf(rule)).some((name) => timed.includes(name)))
+      sink.refuse(rule, 'set', MIXED_TIMES);
 }
 
 /**

@@ -86,7 +86,8 @@ export const RULE = block(
       max: MAX_KEEP_MS,
       text:
         'How long a window stays open after its end, its last reading and the start of the gateway. ' +
-        'Absent = one window with time, otherwise 0.',
+        'Absent = with time, one window but at least an hour. Without time, 0, ' +
+        'or one window for messages that bring their time along.',
       example: '5m',
       when: isSet('window'),
     }),

@@ -28,8 +28,9 @@ export class TablesPart implements Part {
     const { clock, log, metrics } = this.common;
     this.tables ??= new Tables({ broker: this.broker(), clock, log, metrics });
     const wanted = config.tables.map(({ source: _, ...settings }) => settings);
-    const { restarts, commit } = await this.tables.prepare(wanted, config.rules);
-    if (dryRun && before !== null) effects.warnings.push(...(await this.tables.forecast(wanted, config.rules)));
+    const rules = (await import('../../addons/rules/columns.ts')).fillingRules(config.rules);
+    const { restarts, commit } = await this.tables.prepare(wanted, rules);
+    if (dryRun && before !== null) effects.warnings.push(...(await this.tables.forecast(wanted, rules)));
     effects.restarts.push(...restarts.map((name) => `tables.${name}`));
     return { commit };
   }

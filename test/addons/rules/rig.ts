@@ -4,6 +4,7 @@ import type { RuleOptions, RuleStatus, RuleTarget, RuleTargets } from '../../../
 import { Turn } from '../../../src/base/flow/turn.ts';
 import { Metrics } from '../../../src/base/metrics.ts';
 import { JournalTables } from '../../../src/broker/tables.ts';
+import { type ArrivalTime, EPOCH } from '../../../src/mqtt/arrival-time.ts';
 import type { Hold, Origin } from '../../../src/mqtt/message.ts';
 import { memoryJournal } from '../../../src/store/memory.ts';
 import { FakeClock } from '../../harness/clock.ts';
@@ -112,7 +113,11 @@ export class RuleRig {
     const { broker, clock, turn, metrics, targets, tables } = this;
     const store = { tables, journal: memoryJournal() };
     const fetches = { of: ({ bridge }: Origin) => (bridge === null ? 0 : this.fetch), repeats: () => this.isRepeat };
-    const times = { now: () => ({ boot: 'b', sinceMs: clock.mono() }) };
+    const times = {
+      now: () => ({ boot: 'b', sinceMs: clock.mono() }),
+      keep: () => {},
+      wallMs: ({ boot, sinceMs }: ArrivalTime) => (boot === EPOCH ? sinceMs : null),
+    };
     const log = (_: unknown, id: string): void => void this.logged.push(id);
     return new Rules({ broker, clock, turn, metrics, targets, store, fetches, times, log });
   }

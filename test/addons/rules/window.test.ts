@@ -14,7 +14,7 @@ const SUMS: RuleOptions['set'] = [
   ['sum', 'sum'],
 ];
 const WINDOW: Partial<RuleOptions> = { from: ['in/+'], to: 'out/{1}', windowMs: MINUTE, set: SUMS };
-const TIMED: Partial<RuleOptions> = { value: 'payload.v', time: 'payload.t' };
+const TIMED: Partial<RuleOptions> = { value: 'payload.v', time: 'payload.t', waitMs: MINUTE };
 
 async function rigWith(rule: Partial<RuleOptions> = {}): Promise<RuleRig> {
   const rig = await RuleRig.withWindows([{ ...WINDOW, ...rule }]);
@@ -180,7 +180,7 @@ describe('closing', () => {
     }
   });
 
-  test('with time, it waits one window after its end and after its last reading', async () => {
+  test('with time, it closes `wait` after its end and after its last reading', async () => {
     const rig = await rigWith(TIMED);
     timed(rig, 1, 0);
     timed(rig, 1, 0, 'in/b');
@@ -275,7 +275,7 @@ describe('readings', () => {
   });
 
   test.each([
-    [[100, 101, 0, 102, 101.9, 103, 0.5, 1.5], 4.5],
+    [[100, 101, 0, 102, 101.9, 103, 0.5, 1.5, 2], 5],
     [[100, 90, 101], 1],
     [[100, 89], 89],
     [[5], 0],

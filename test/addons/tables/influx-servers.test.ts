@@ -80,18 +80,23 @@ describe.skipIf(!hasInflux)('a table (needs influxd)', () => {
     expect(await influx.query('SHOW MEASUREMENTS')).toHaveLength(before.length + 1);
   });
 
-  it('writes numbers as floats, leaves out what is missing, and refuses only the point of another type', async () => {
+  it('writes numbers as floats, leaves out what is missing, and puts another type beside the field', async () => {
     await use('typed', 'd = "payload.d", v = "payload.v", o = "payload.o"', 'tags = d');
     const values = ['unavailable', 21, 20.5, 'open', 1e21, null, -1e-7, true];
     await send('typed', [...values.map((v) => ({ d: 7, v })), { d: '', o: { a: [1] } }]);
     await bench.send('typed', ['{"v":18446744073709551615}']);
     await bench.drained('typed');
-    expect((await influx.query('SELECT d, v, o FROM typed')).map(({ d, v, o }) => [d, v ?? o])).toEqual([
-      ...[21, 20.5, 1e21, -1e-7].map((v) => ['7', v]),
+    expect(
+      (await influx.query('SELECT * FROM typed')).map(({ d, v, o, v_text, v_boolean }) => [
+        d,
+        v ?? o ?? [v_text, v_boolean],
+      ]),
+    ).toEqual([
+      ...[21, 20.5, ['open', null], 1e21, -1e-7, [null, true]].map((v) => ['7', v]),
       [null, '{"a":[1]}'],
       [null, 2 ** 64],
     ]);
-    expect(await bench.reasons('typed')).toEqual(Array(2).fill(expect.stringContaining('field type conflict')));
+    expect(await bench.reasons('typed')).toEqual([]);
     expect([bench.total('skipped', 'typed'), bench.logged('TAB-ROUNDED', 'typed').length]).toEqual([2, 1]);
   });
 
@@ -135,17 +140,110 @@ describe.skipIf(!hasInflux)('a table (needs influxd)', () => {
     });
   });
 
-  it('keeps a backlog of which every point has the wrong type, until the server is mended', async () => {
-    const admin = influx.url.replace('writer:s3cret@', '').concat('&u=writer&p=s3cret');
-    await fetch(admin, { method: 'POST', body: 'taken n=1i' });
-    await influx.crash();
+  const write = (body: string) =>
+    fetch(influx.url.replace('writer:s3cret@', '').concat('&u=writer&p=s3cret'), { method: 'POST', body });
+  /** The fields of each point that have a value. */
+  const fieldsOf = async (table: string): Promise<object[]> =>
+    (await influx.query(`SELECT * FROM ${table}`)).map(({ time: _, ...point }) =>
+      Object.fromEntries(Object.entries(point).filter(([, value]) => value !== null)),
+    );
+
+  it.each<[string, unknown[], object[]]>([
+    ['erring', ['error', 5, '6'], [{ v: 'error' }, { v_number: 5 }, { v_number: 6 }]],
+    ['quoted', ['4', 5, '5.0', 'unknown', 'off'], [{ v: 4 }, { v: 5 }, { v: 5 }, { v_text: 'off' }]],
+    ['modes', ['none', 'boost', 'none', ''], [{ v: 'boost' }, { v: 'none' }, { v: '' }]],
+  ])('writes the values of %s: %j', async (table, values, points) => {
+    await use(table, 'v = "payload.v"');
+    await send(
+      table,
+      values.map((v) => ({ v })),
+    );
+    expect([await fieldsOf(table), await bench.reasons(table)]).toEqual([points, []]);
+  });
+
+  it('keeps text that string() has made, and overwrites no column with a field beside another', async () => {
+    await use('declared', 's = "string(payload.s)", v = "payload.v", v_text = "payload.s"');
+    await send('declared', [
+      { s: '1.10', v: 1 },
+      { s: '1.20', v: 'x' },
+    ]);
+    expect(await fieldsOf('declared')).toEqual([
+      { s: '1.10', v: 1, v_text: 1.1 },
+      { s: '1.20', v_text: 1.2, v_text_text: 'x' },
+    ]);
+  });
+
+  it('learns that another program has begun a field as an integer', async () => {
+    await write('taken n=1i');
     await use('taken');
-    await bench.send('taken', readings(0, 500));
+    await send('taken', [{ n: 2 }, { n: 2.5 }, { n: '3' }]);
+    expect(await fieldsOf('taken')).toEqual([{ n: 1 }, { n: 2 }, { n_number: 2.5 }, { n: 3 }]);
+  });
+
+  it('remembers a type into a new shard and a new writer, until the expression changes', async () => {
+    const weeks = async (week: number, values: unknown[], set: string): Promise<void> => {
+      await use('weekly', `${set}, time = "payload.t"`, `tags = [], queue.max_count = ${1000 + week}`);
+      await send(
+        'weekly',
+        values.map((v, i) => ({ v, t: 1_700_000_000 + week * 14 * 86_400 + i })),
+      );
+    };
+    await weeks(0, [1], 'v = "payload.v"');
+    await weeks(1, ['error', 2], 'v = "payload.v"');
+    expect(await fieldsOf('weekly')).toEqual([{ v: 1 }, { v_text: 'error' }, { v: 2 }]);
+    await weeks(2, [3], 'v = "string(payload.v)"');
+    expect(await fieldsOf('weekly WHERE time > 1702000000s')).toEqual([{ v: '3' }]);
+  });
+
+  it('writes a batch whose shards have different types', async () => {
+    await write('split v=1 1600000000000000000\nsplit v="a" 1610000000000000000');
+    await use('split', 'n = "payload.n", v = "payload.v", time = "payload.t"');
+    await send(
+      'split',
+      numbers(0, 4).map((n) => ({ n, v: n % 2 ? n : 'x', t: 1_600_000_001 + (n >> 1) * 1e7 + n })),
+    );
+    expect([await stored('split'), await bench.reasons('split')]).toEqual([numbers(0, 4), []]);
+  });
+
+  it('sets expired points aside at once, and only those', async () => {
+    await influx.query('CREATE RETENTION POLICY short ON plant DURATION 1d REPLICATION 1');
+    const requests = async (): Promise<number> => Number((await influx.query("SHOW STATS FOR 'httpd'"))[0].writeReq);
+    await influx.crash();
+    await bench.use(
+      tableConf('aged', `url = "${influx.url}&rp=short", tags = []`, 'n = "payload.n", time = "payload.t"'),
+    );
+    const isOld = (n: number): boolean => n < 500 || n % 50 === 7;
+    await bench.send(
+      'aged',
+      numbers(0, 1000).map((n) => JSON.stringify({ n, t: isOld(n) ? n : Date.now() - n * 1000 })),
+    );
     await influx.up();
-    await until(() => bench.problemOf('taken')?.includes('conflict'));
-    await influx.query('DROP MEASUREMENT taken');
-    await bench.drained('taken');
-    expect([await stored('taken'), await bench.reasons('taken')]).toEqual([numbers(0, 500), []]);
+    await bench.drained('aged');
+    expect((await stored('short.aged')).sort(byNumber)).toEqual(numbers(0, 1000).filter((n) => !isOld(n)));
+    expect(await bench.reasons('aged')).toEqual(Array(510).fill(expect.stringContaining('beyond retention')));
+    expect(await requests()).toBeLessThan(30);
+    expect(bench.problemOf('aged')).toBeUndefined();
+  });
+
+  it.each([
+    ['plain', ''],
+    ['shaped', 'set { key = key, count = count }'],
+  ])('tells the windows of three plugs apart by their topic: %s', async (table, set) => {
+    await bench.use(`tables.${table} { url = "${influx.url}", tags = [key], commit_interval = 5ms }
+      rules.plugs { from = "${table}/+", each = "payload.v", window = 1m, time = "payload.t", to_table = ${table}, ${set} }`);
+    for (const t of [1_700_000_000, 1_700_000_060])
+      for (const plug of 'abc') await bench.send(`${table}/${plug}`, [JSON.stringify({ t, v: { power: 1 } })]);
+    await until(() => bench.total('rows', table) === 3);
+    const points = await influx.query(`SELECT topic::tag, count FROM ${table}`);
+    expect(points.sort((a, b) => String(a.topic).localeCompare(String(b.topic)))).toMatchObject(
+      [...'abc'].map((plug) => ({ topic: `${table}/${plug}`, count: 1 })),
+    );
+  });
+
+  it("makes one point of a reading that comes three times with its device's present time", async () => {
+    await use('thrice', 'n = "payload.n", time = "timestamp(payload.at)"');
+    await send('thrice', Array(3).fill({ n: 1, at: new Date().toISOString() }));
+    expect(await stored('thrice')).toEqual([1]);
   });
 
   it('lets doctor find a wrong login, a missing right and a missing database, without writing', async () => {

@@ -11,7 +11,7 @@ export const TOKEN = 'apiv3_s3cret==';
 
 type StandInAnswer = readonly [status: number, words?: string, headers?: Record<string, string>];
 
-/** In its lines, the field v is a number, and the field broken cannot be parsed. */
+/** In its lines, the field w takes no text, and the field broken cannot be parsed. */
 export class InfluxStandIn {
   /** By series and time. */
   readonly points = new Map<string, string>();
@@ -72,7 +72,7 @@ export class InfluxStandIn {
     if (bytes > this.maxBytes) return [413, 'request too large'];
     if (lines.length === 0) return this.version === 2 ? [204] : [400, 'incoming write was empty'];
     if (this.version === 2 && lines.some((line) => line.includes('broken='))) return [400, 'unable to parse a line'];
-    const good = lines.filter((line) => !/broken=|\bv="/.test(line));
+    const good = lines.filter((line) => !/broken=|\bw="/.test(line));
     for (const [series, fields, time] of good.map((line) => line.split(' ')))
       this.points.set(`${series} ${time}`, fields);
     if (good.length === lines.length) return [204];

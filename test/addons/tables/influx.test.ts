@@ -2,13 +2,14 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { InfluxAnswer } from '../../../src/addons/tables/influx-answer.ts';
 import { tempFolder } from '../../harness/folders.ts';
 import { until } from '../../harness/wait.ts';
 import { numbers, readings, type TableBench, tableBench, tableConf } from './bench.ts';
 import { examine } from './contract.ts';
 import { InfluxStandIn, TOKEN } from './influx-stand-in.ts';
 
-const SET = 'n = "payload.n", v = "payload.v", broken = "payload.broken"';
+const SET = 'n = "payload.n", v = "payload.v", w = "payload.w", broken = "payload.broken"';
 let bench: TableBench;
 let tables = 0;
 
@@ -38,7 +39,7 @@ it.each([2, 3] as const)(
     const { server, table, send } = await standIn(version);
     // A run at the head of the queue, single ones, and the very last.
     const isBad = (n: number): boolean => n < 12 || n % 50 === 49;
-    await send(numbers(0, 1000).map((n) => (!isBad(n) ? { n, v: 1 } : n % 4 < 2 ? { n, v: 'on' } : { n, broken: 1 })));
+    await send(numbers(0, 1000).map((n) => (!isBad(n) ? { n, v: 1 } : n % 4 < 2 ? { n, w: 'on' } : { n, broken: 1 })));
     await bench.drained(table);
     expect(server.numbers).toEqual(numbers(0, 1000).filter((n) => !isBad(n)));
     expect(await bench.reasons(table)).toEqual(
@@ -50,7 +51,7 @@ it.each([2, 3] as const)(
 
 it('makes a dead letter of a bad point that comes alone', async () => {
   const { table, send } = await standIn(2);
-  await send([{ n: 1, v: 'on' }]);
+  await send([{ n: 1, w: 'on' }]);
   await bench.drained(table);
   expect(await bench.reasons(table)).toEqual([expect.stringContaining('field type conflict')]);
 });
@@ -89,6 +90,35 @@ it.each<[status: number, words: string, headers?: Record<string, string>]>([
   await bench.drained(table);
   expect([server.numbers, await bench.reasons(table)]).toEqual([numbers(0, 220).filter((n) => n % 11 !== 10), []]);
   expect([bench.total('skipped', table), bench.logged('TAB-EMPTY', table).length]).toEqual([20, 1]);
+});
+
+const LINES = ['m v=1 30', 'm v=2 -5', 'm v=3 20'];
+const listing = (...numbers: number[]): object => ({
+  error: 'partial write of line protocol occurred',
+  data: numbers.map((line_number) => ({ line_number, error_message: 'bad' })),
+});
+const EXPIRED =
+  'failure writing points to database: partial write: dropped 2 points outside retention policy of duration 1h';
+
+it.each<[object, number[] | undefined]>([
+  [{ error: 'partial write: points beyond retention policy dropped=1' }, [1]],
+  [{ message: `${EXPIRED} - oldest point m dropped=2 for database: d` }, [1, 2]],
+  [{ message: `${EXPIRED} and 1 points outside write window dropped=3` }, undefined],
+  [{ error: 'partial write: points beyond retention policy dropped=4' }, undefined],
+  [{ error: "partial write: unable to parse 'm v=3 20': invalid dropped=0" }, [2]],
+  [{ message: "unable to parse 'm v=3 20': invalid" }, undefined],
+  [listing(1, 3), [0, 2]],
+  [listing(1, 2, 3), undefined],
+  [listing(4), undefined],
+])('believes of the answer %j that only the lines %j are refused', (answer, lines) => {
+  const refused = new InfluxAnswer(Buffer.from(JSON.stringify(answer))).refused(LINES);
+  expect(refused === null ? undefined : [...refused.keys()]).toEqual(lines);
+});
+
+it('reads the type that version 3 expects', () => {
+  const error_message = "invalid column type for column 'v', expected iox::column_type::field::uinteger, got another";
+  const answer = new InfluxAnswer(Buffer.from(JSON.stringify({ error: 'parsing failed', data: { error_message } })));
+  expect([...answer.conflicts()]).toEqual([['v', 'unsigned']]);
 });
 
 it('obeys Retry-After', async () => {

@@ -75,8 +75,89 @@ export function keyContract(rig: TableRig, isServer = true): void {
     await bench.send('other', ['{"d":1,"b":3}']);
     await send('joined', [{ d: 1, a: 'unavailable' }]);
     expect(await rowsOf('joined')).toEqual([
-      ['1', '1', '3'],
+      ['1', null, '3'],
       ['2', '2', '6'],
+    ]);
+  });
+
+  it('clears a column on a word for a missing value, also through a conversion, but not on null', async () => {
+    const set = `d = "payload.d", a = "payload.a", b = "double(payload.a)", c = "payload.a * 2"
+      e = "double(payload.a == null ? dyn('unknown') : payload.a)"`;
+    const values = ['unavailable', '', 'nan', null, undefined, 4];
+    await rig.use('cleared', set, 'key = d');
+    const first = values.map((_, d) => ({ d, a: 3 }));
+    const second = values.map((a, d) => ({ d, a }));
+    await send('cleared', first);
+    await send('cleared', second);
+    const wanted = [
+      ...['0', '1', '2'].map((d) => [d, null, null, null, null]),
+      ['3', '3', '3', '6', null],
+      ['4', '3', '3', '6', '3'],
+      ['5', '4', '4', '8', '4'],
+    ];
+    expect(await rowsOf('cleared', 'd, a, b, c, e')).toEqual(wanted);
+    await send('cleared', [...second, ...first, ...second]);
+    expect(await rowsOf('cleared', 'd, a, b, c, e')).toEqual(wanted);
+  });
+
+  it.each(['time', 'seconds'])(
+    'takes the rows of a meter that reboots into 1970, and counts older ones: %s',
+    async (type) => {
+      const table = `rebooted_${type}`;
+      if (type === 'seconds')
+        await rig.db.sql(`CREATE TABLE ${table} (d INTEGER PRIMARY KEY, a INTEGER, "time" BIGINT)`);
+      await rig.use(table, 'd = "payload.d", a = "payload.a", time = "payload.t"', 'key = d');
+      const now = (): number => Math.floor(Date.now() / 1000);
+      for (const [a, time] of [() => now() - 1, () => 30, () => 8, now].entries()) {
+        await send(table, [{ d: 1, a, t: time() }]);
+        expect(await rowsOf(table, 'a')).toEqual([[String(a)]]);
+      }
+      expect(rig.bench.total('skipped', table)).toBe(0);
+      await send(
+        table,
+        [-90, -60, 0, -30].map((seconds, i) => ({ d: 1, a: 10 + i, t: now() + seconds })),
+      );
+      expect(await rowsOf(table, 'a')).toEqual([['12']]);
+      expect([rig.bench.total('skipped', table), rig.bench.logged('TAB-OLDER', table).length]).toEqual([3, 1]);
+    },
+  );
+
+  it('lets a rule that lags fill its own columns, whatever another has written, also after a reload', async () => {
+    const { bench, db } = rig;
+    const conf = (keys: string): string =>
+      `${tableConf('lagged', `${db.keys()}, key = d, ${keys}`, 'd = "payload.d", a = "payload.a", s = "payload.a", time = "payload.t"')}
+      rules.heat { from = heat, to_table = lagged, set { d = "'x'", b = "payload", s = "payload", time = now } }`;
+    await bench.use(conf(''));
+    const t = Math.floor(Date.now() / 1000) - 60;
+    for (const a of [1, 2]) {
+      await bench.send('heat', [`${10 * a}`]);
+      await send('lagged', [{ d: 'x', a, t: t + a }]);
+      expect(await rowsOf('lagged', 'a, b, s')).toEqual([[a, 10 * a, 10 * a].map(String)]);
+    }
+    await bench.use(conf('queue.max_count = 999'));
+    await send('lagged', [{ d: 'x', a: 0, t }]);
+    expect([await rowsOf('lagged', 'a'), bench.total('skipped', 'lagged')]).toEqual([[['2']], 1]);
+    const [[time]] = await db.sql(`SELECT ${db.dialect.utc('"time"')} FROM lagged`);
+    expect(Date.parse(String(time))).toBeGreaterThan((t + 59) * 1000);
+  });
+
+  it("uses up no value of the table's own id for an update", async () => {
+    const id = `${rig.db.dialect.serial.replace('serial', 'integer GENERATED ALWAYS AS IDENTITY')} PRIMARY KEY${isServer ? '' : ' AUTOINCREMENT'}`;
+    await rig.db.sql(`CREATE TABLE numbered (id ${id}, d VARCHAR(9) UNIQUE, a INTEGER)`);
+    await rig.use('numbered', 'd = "payload.d", a = "payload.a"', 'key = d');
+    for (const a of numbers(0, 5))
+      await send(
+        'numbered',
+        ['x', 'y', 'x'].map((d) => ({ d, a })),
+      );
+    await send('numbered', [
+      { d: 'x', a: 9 },
+      { d: 'z', a: 9 },
+    ]);
+    expect(await rowsOf('numbered', 'id, d, a')).toEqual([
+      ['1', 'x', '9'],
+      ['2', 'y', '4'],
+      ['3', 'z', '9'],
     ]);
   });
 

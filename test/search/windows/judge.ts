@@ -16,6 +16,9 @@ export interface SentReading {
   readonly isUntimed: boolean;
   /** The gateway's clock cannot have shown less when it arrived. */
   sentMs: number;
+  /** Monotonic: it has arrived between these two. */
+  readonly fromMs: number;
+  untilMs: number;
   readonly message: Outgoing;
   /** How often its meter may have sent it. */
   sends: number;
@@ -40,29 +43,53 @@ function startOf({ timeMs }: SentReading): number {
   return timeMs - (timeMs % WINDOW_MS);
 }
 
+function mostOf({ message, sends }: SentReading): number {
+  return message.qos === 1 ? sends : 1;
+}
+
 function timesIn({ sum }: Result, { number }: SentReading): number {
   return Math.floor(sum / BASE ** number) % BASE;
 }
 
+/**
+ * The number of the first reading that may end a whole window in which the meter's time has not moved on. It then
+ * counts by its arrival, and the times of the meter's buffer say nothing more. meters.ts judges such clocks.
+ */
+function firstAstray(readings: readonly SentReading[]): number {
+  let [reachedMs, sinceMs, doubtful] = [0, Infinity, 0];
+  for (const reading of readings) {
+    const movesOn = !reading.isUntimed && reading.timeMs > reachedMs;
+    const isRepeated = reading.message.qos === 1 && reading.sends > 1;
+    if (!reading.isUntimed) reachedMs = Math.max(reachedMs, reading.timeMs);
+    if (movesOn && !isRepeated) {
+      if (isAcknowledged(reading)) [sinceMs, doubtful] = [Infinity, 0];
+      continue;
+    }
+    sinceMs = Math.min(sinceMs, reading.fromMs);
+    doubtful += mostOf(reading) - (movesOn ? 1 : 0);
+    if (doubtful >= 3 && reading.untilMs - sinceMs >= WINDOW_MS) return reading.number;
+  }
+  return Number.POSITIVE_INFINITY;
+}
+
 /** How often a reading may count, at least and at most. */
 function allowed(rule: Rule, reading: SentReading, earlier: readonly SentReading[], mayRepeatStart: boolean): number[] {
-  const most = reading.message.qos === 1 ? reading.sends : 1;
   // [exception 18] A reading for a later window has closed its own.
   const closers =
     rule === 'timed' && !reading.isUntimed
       ? earlier.filter((one) => !one.isUntimed && startOf(one) > startOf(reading))
       : [];
   if (closers.some(isAcknowledged) && !mayRepeatStart) return [0, 0];
-  return [isAcknowledged(reading) && closers.length === 0 ? 1 : 0, most];
+  return [isAcknowledged(reading) && closers.length === 0 ? 1 : 0, mostOf(reading)];
 }
 
-function* judgeResult(rule: Rule, result: Result, readings: readonly SentReading[]): Iterable<string> {
+function* judgeResult(rule: Rule, result: Result, readings: readonly SentReading[], astray: number): Iterable<string> {
   const inside = readings.filter((reading) => timesIn(result, reading) > 0);
   const values = inside.map(({ number }) => BASE ** number);
   const count = inside.reduce((sum, reading) => sum + timesIn(result, reading), 0);
   if (count !== result.count || result.min !== values[0] || result.max !== values.at(-1))
     yield 'is not of its readings';
-  const placed = inside.filter(({ isUntimed }) => rule !== 'timed' || !isUntimed);
+  const placed = inside.filter(({ isUntimed, number }) => rule !== 'timed' || (!isUntimed && number < astray));
   if (placed.some((one) => (rule === 'timed' ? startOf(one) !== result.start : one.sentMs >= result.start + WINDOW_MS)))
     yield 'has a reading of another window';
   const latest = rule === 'timed' ? inside.toSorted((a, b) => a.timeMs - b.timeMs).at(-1) : inside.at(-1);
@@ -73,6 +100,7 @@ function* judgeResult(rule: Rule, result: Result, readings: readonly SentReading
 
 function* judgeSeries(rule: Rule, meter: number, observed: Observed): Iterable<string> {
   const readings = observed.readings.filter((one) => one.meter === meter);
+  const astray = rule === 'timed' ? firstAstray(readings) : Number.POSITIVE_INFINITY;
   const payloads = observed.results
     .filter(({ topic }) => topic === `out/${rule}/${meter}`)
     .map(({ payload }) => payload);
@@ -82,11 +110,15 @@ function* judgeSeries(rule: Rule, meter: number, observed: Observed): Iterable<s
   for (const [i, result] of results.entries()) {
     const isOrderly = observed.mayRepeatStart || i === 0 || result.start > results[i - 1].start;
     if (!isOrderly) yield `${distinct[i]} repeats a start, or is out of order`;
-    for (const fault of rule === 'second' ? [] : judgeResult(rule, result, readings)) yield `${distinct[i]} ${fault}`;
+    for (const fault of rule === 'second' ? [] : judgeResult(rule, result, readings, astray))
+      yield `${distinct[i]} ${fault}`;
   }
   for (const reading of readings) {
     const times = results.reduce((sum, result) => sum + timesIn(result, reading), 0);
-    const [least, most] = allowed(rule, reading, readings.slice(0, reading.number), observed.mayRepeatStart);
+    const [least, most] =
+      reading.number >= astray
+        ? [0, mostOf(reading)]
+        : allowed(rule, reading, readings.slice(0, reading.number), observed.mayRepeatStart);
     if (times < least || times > most) yield `${JSON.stringify(reading)} counts ${times} times`;
   }
 }

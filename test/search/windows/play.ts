@@ -63,10 +63,12 @@ class Story {
     for (const _ of upTo(STEPS)) {
       for (const _reading of upTo(random.below(3))) this.send();
       await this.pass();
+      this.noteArrivals();
       if (random.below(3) > 0) continue;
       const fault = random.pick(faults);
       this.steps.push(`${fault.name} after ${this.readings.length}`);
       await fault.call(this);
+      this.noteArrivals();
     }
     await this.connect();
     await plant.run(10_000);
@@ -108,8 +110,24 @@ class Story {
     const qos = isUntimed ? 2 : random.pick<Qos>([0, 1, 1, 2, 2]);
     const payload = JSON.stringify({ v: BASE ** number, t: isUntimed ? 8 : timeMs });
     const message: Outgoing = { topic: `in/${meter}`, payload, qos, retain: false };
-    this.readings.push({ meter, number, timeMs, isUntimed, sentMs: nowMs - 1, message, sends: 1 });
+    this.readings.push({
+      meter,
+      number,
+      timeMs,
+      isUntimed,
+      sentMs: nowMs - 1,
+      fromMs: plant.clock.mono(),
+      untilMs: Infinity,
+      message,
+      sends: 1,
+    });
     this.meters[meter].publish([message]);
+  }
+
+  private noteArrivals(): void {
+    for (const reading of this.readings)
+      if (reading.message.qos === 0 || reading.message.answer !== undefined)
+        reading.untilMs = Math.min(reading.untilMs, this.plant.clock.mono() + (reading.message.qos === 0 ? 1000 : 0));
   }
 
   /** Often stops in the middle of a commit, or just after the end of a window. */

@@ -1,7 +1,9 @@
 // `make search NAME=windows`: windows and throttles through kills, power cuts, reloads, clock steps and a failing disk.
+// Every fourth seed also plays meters with wrong readings and wrong clocks.
 //   npx tsx test/search/windows/run.ts [--rounds N] [--seed N]
 import { parseArgs } from 'node:util';
 import { isAcknowledged, judge } from './judge.ts';
+import { judgeMeters, playMeters } from './meters.ts';
 import { play } from './play.ts';
 
 const { values } = parseArgs({
@@ -10,7 +12,7 @@ const { values } = parseArgs({
 const totals = { stories: 0, failed: 0, faults: 0, acknowledged: 0, results: 0 };
 for (let seed = Number(values.seed); totals.stories < Number(values.rounds); seed++) {
   const observed = await play(seed);
-  const complaints = judge(observed);
+  const complaints = [...judge(observed), ...(seed % 4 === 0 ? judgeMeters(await playMeters(seed)) : [])];
   totals.stories++;
   totals.faults += observed.steps.length;
   totals.acknowledged += observed.readings.filter(isAcknowledged).length;

@@ -2,12 +2,19 @@
 import { expect, test } from 'vitest';
 import { upTo } from '../../harness/plant.ts';
 import { isAcknowledged, judge } from './judge.ts';
+import { judgeMeters, playMeters } from './meters.ts';
 import { play } from './play.ts';
 
 test.each(upTo(40))('an acknowledged reading is in exactly one window, which is sent once: seed %i', async (seed) => {
   const observed = await play(seed + 1);
   expect(observed.readings.filter(isAcknowledged).length).toBeGreaterThan(5);
   expect(judge(observed)).toEqual([]);
+});
+
+test.each(upTo(8))('increase is what was used, whatever meters send and clocks show: seed %i', async (seed) => {
+  const day = await playMeters(seed + 1);
+  expect(judgeMeters(day)).toEqual([]);
+  expect(judgeMeters({ ...day, results: [...day.results, ...day.results] }).join()).toContain('but has used');
 });
 
 test('the judge notices a window that is missing, and one that comes twice', async () => {

@@ -1,14 +1,13 @@
 // Finds the readings in a message: one number and its time, or with `each` one for every item. Changes no window.
+import { EARLIEST_MS } from '../../../mqtt/time-value.ts';
 import type { CompiledRule } from '../compiler.ts';
 import { timestampOf } from '../expression.ts';
 import { type ItemCount, type Items, stateOf } from '../items.ts';
 import { numberIn } from '../pace.ts';
 import { type ItemFailure, mapItems, type SplitInput } from '../split.ts';
 import { Transform, type TransformOutcome } from '../transform.ts';
-import { AHEAD_MS, type ReadingTime } from './window.ts';
-
-/** An earlier time comes from a device whose clock is not set. */
-const EARLIEST_MS = Date.UTC(2020, 0, 1);
+import type { ReadingTime } from './placement.ts';
+import { AHEAD_MS } from './window.ts';
 
 export interface SeriesReading extends ReadingTime {
   readonly outcome: 'passed';
@@ -18,6 +17,8 @@ export interface SeriesReading extends ReadingTime {
   readonly series: string;
   /** null if it is no number. */
   readonly value: number | null;
+  /** What `time` gives, also if that is unusable; NaN if it gives nothing. */
+  readonly shownMs: number;
 }
 
 export class ReadingFinder {
@@ -27,14 +28,24 @@ export class ReadingFinder {
   private lastTime: unknown = null;
   private lastTimeMs = Number.NaN;
   private lastRepeatMs = Number.NaN;
+  private broughtMs: number | null = null;
 
   constructor(rule: CompiledRule, now: () => number) {
     this.rule = rule;
     this.transform = new Transform(rule, now);
   }
 
-  /** Returns at least one outcome, and adds the items to `count`. */
-  find(message: SplitInput, nowMs: number, count: ItemCount): (SeriesReading | ItemFailure)[] {
+  /**
+   * Returns at least one outcome, and adds the items to `count`.
+   * @param broughtMs the time that the message has brought along, which stands in for the key `time`
+   */
+  find(
+    message: SplitInput,
+    nowMs: number,
+    count: ItemCount,
+    broughtMs: number | null,
+  ): (SeriesReading | ItemFailure)[] {
+    this.broughtMs = broughtMs !== null && broughtMs >= EARLIEST_MS && broughtMs <= nowMs ? broughtMs : null;
     const { transform } = this;
     const { input, qos, origin } = message;
     if (this.rule.each !== null)
@@ -57,12 +68,18 @@ export class ReadingFinder {
   ): SeriesReading | ItemFailure {
     const { transform } = this;
     const given = selected === 'passed' ? transform.readingValue() : undefined;
+    const value = numberOf(given);
+    // With `each`, `where` chooses among items that a broken payload does not have.
+    const isLost = value === null && (given !== undefined || (selected === 'filtered' && key !== null));
+    const broken = isLost ? transform.brokenJson() : null;
+    if (broken !== null) return { outcome: 'error', key: null, error: broken };
     if (given === undefined)
       return { outcome: selected === 'passed' ? 'error' : selected, key, error: transform.error };
-    const value = numberOf(given);
-    const timeMs = value === null || this.rule.time === null ? null : this.timeMs(nowMs);
+    const hasTime = value !== null && this.rule.time !== null;
+    const timeMs = hasTime ? this.timeMs(nowMs) : this.broughtMs;
     const repeatMs = timeMs !== null && this.lastRepeatMs <= nowMs + AHEAD_MS ? this.lastRepeatMs : timeMs;
-    return { outcome: 'passed', key, series: key === null ? topic : stateOf(topic, key), value, timeMs, repeatMs };
+    const series = key === null ? topic : stateOf(topic, key);
+    return { outcome: 'passed', key, series, value, timeMs, repeatMs, shownMs: this.lastTimeMs };
   }
 
   private timeMs(nowMs: number): number | null {

@@ -7,42 +7,53 @@
 //   3. The outbox sends the result after that commit (outbox.ts).
 
 import type { DropCause } from '../../../base/drops.ts';
+import { type Log, limitLog } from '../../../base/log/log.ts';
 import type { Cell } from '../../../base/metrics.ts';
 import { brief } from '../../../base/text/brief.ts';
-import type { Publication } from '../../../mqtt/message.ts';
+import type { Origin, Publication } from '../../../mqtt/message.ts';
 import type { Qos } from '../../../mqtt/packet.ts';
 import { type CompiledRule, sourceFor } from '../compiler.ts';
 import { type ItemCount, keyIn, topicIn } from '../items.ts';
 import type { KindContext, RuleKind, RuleMessage } from '../kind.ts';
 import { RULE_METRICS } from '../metrics.ts';
 import { BATCH_RESULTS, type ResultOutbox, type ResultOutboxParts } from '../outbox.ts';
-import { NOBODY, type ResultContent } from '../output.ts';
+import { broughtTime, NOBODY, type ResultContent } from '../output.ts';
 import { isRetainedAgain } from '../repeats.ts';
 import type { RuleOptions, RuleStatus } from '../rules.ts';
 import { samplesOf } from '../samples.ts';
 import { failureText } from '../split.ts';
 import { Transform, type TransformOutcome } from '../transform.ts';
+import type { WindowClock } from './clock.ts';
+import { returns } from './counter.ts';
+import { publisherNumber, SeriesEviction } from './eviction.ts';
+import { place } from './placement.ts';
 import { ReadingFinder, type SeriesReading } from './readings.ts';
 import type { SeriesTable } from './series.ts';
 import { type TimeoutUser, WindowTimeouts } from './timeouts.ts';
 import {
   AHEAD_MS,
   close,
-  earliestMs,
   fold,
   isFixed,
   isOver,
+  NO_WINDOW,
+  reachedMs,
   rewind,
   summaryOf,
-  timeOf,
+  type WindowRule,
   type WindowState,
 } from './window.ts';
+import { ZoneWatch } from './zones.ts';
 
 /** Characters of a topic that the log shows. */
 const SHOWN = 256;
+const JUMP_LOG_MS = 1000;
+/** With `time`, the window in which an outage begins waits at least this long for the device's buffer. */
+const BUFFER_WAIT_MS = 3_600_000;
 
 export interface WindowParts extends ResultOutboxParts {
   readonly outbox: ResultOutbox;
+  readonly log: Log;
 }
 
 /** The QoS of a result. A row of QoS 2 waits for its commit, so that no crash gives it a second job id. */
@@ -62,14 +73,19 @@ export function makeResult(
   return source === undefined ? 'invalid-topic' : transform.runWindow(source, topic, keyIn(series), summaryOf(state));
 }
 
-export class WindowRunner implements RuleKind, TimeoutUser {
+export class WindowRunner implements RuleKind, TimeoutUser, WindowRule {
   readonly needsProvenance = true;
   readonly series: SeriesTable;
   readonly lengthMs: number;
-  readonly waitMs: number;
+  readonly hasTime: boolean;
   readonly options: RuleOptions;
   private readonly context: KindContext;
   private readonly parts: WindowParts;
+  private readonly clock: WindowClock;
+  private readonly eviction: SeriesEviction;
+  private readonly zones: ZoneWatch;
+  /** It has a limit of its own, since the warnings of a bad clock may use up that of the rules. */
+  private readonly warnOfJump: Log;
   private readonly finder: ReadingFinder;
   private readonly transform: Transform;
   private readonly timeouts: WindowTimeouts;
@@ -80,21 +96,27 @@ export class WindowRunner implements RuleKind, TimeoutUser {
   /** The chain of the last message, and its names without this rule. */
   private lastNames: readonly string[] = [];
   private lastPassed: readonly string[] = [];
+  /** The publisher of the last message, and its number. */
+  private lastPublisher: { readonly origin: Origin | null; readonly number: number } = { origin: null, number: 0 };
 
-  constructor(context: KindContext, parts: WindowParts, series: SeriesTable) {
+  constructor(context: KindContext, parts: WindowParts, clock: WindowClock, series: SeriesTable) {
     const { options } = context.rule;
-    const now = (): number => parts.clock.now();
+    const now = (): number => clock.now();
     const cell = (name: keyof typeof RULE_METRICS): Cell =>
       parts.metrics.cell(RULE_METRICS[name], { rule: options.name });
     this.series = series;
     this.lengthMs = options.windowMs;
-    this.waitMs = options.waitMs ?? (options.time === '' ? 0 : options.windowMs);
+    this.hasTime = options.time !== '';
     this.options = options;
     this.context = context;
     this.parts = parts;
+    this.clock = clock;
+    this.eviction = new SeriesEviction(series);
+    this.zones = new ZoneWatch(options.windowMs);
+    this.warnOfJump = limitLog(parts.log, () => clock.mono(), JUMP_LOG_MS);
     this.finder = new ReadingFinder(context.rule, now);
     this.transform = new Transform(context.rule, now);
-    this.timeouts = new WindowTimeouts(parts.clock, this);
+    this.timeouts = new WindowTimeouts(clock, this);
     this.cells = { readings: cell('readings'), untimed: cell('untimed'), windows: cell('windows') };
   }
 
@@ -106,11 +128,22 @@ export class WindowRunner implements RuleKind, TimeoutUser {
     return this.parts.outbox.length > BATCH_RESULTS;
   }
 
+  waitMs(id: number): number {
+    if (this.options.waitMs !== null) return this.options.waitMs;
+    if (this.hasTime) return Math.max(this.lengthMs, BUFFER_WAIT_MS);
+    return this.series.isFixed(id) ? this.lengthMs : 0;
+  }
+
   start(): void {
-    const { series, parts } = this;
-    // The clock may have been set back while the rule did not run.
-    const latestMs = parts.clock.now() + this.lengthMs + (this.options.time === '' ? 0 : AHEAD_MS);
-    if ([...series.all()].some((id) => series.stateOf(id).startMs > latestMs)) this.setBack();
+    const { series, parts, clock } = this;
+    let latestMs = 0;
+    for (const id of series.all()) latestMs = Math.max(latestMs, reachedMs(series.stateOf(id)));
+    const behindMs = latestMs - clock.now();
+    if (behindMs > this.lengthMs + (this.hasTime ? AHEAD_MS : 0)) {
+      const seconds = Math.round(behindMs / 1000);
+      if (clock.resume(latestMs)) parts.warn('warn', 'RULE-BEHIND', { rule: this.options.name, seconds });
+      else this.setBack();
+    }
     parts.metrics.read(RULE_METRICS.series, () => series.size, { rule: this.options.name });
     this.isRunning = true;
     this.setStarted(this.startedMs);
@@ -142,9 +175,9 @@ export class WindowRunner implements RuleKind, TimeoutUser {
       else counts.drop('refetched', input.topic, origin);
       return;
     }
-    const { clock, chains } = this.parts;
-    const nowMs = clock.now();
-    const monoMs = clock.mono();
+    const { chains } = this.parts;
+    const nowMs = this.clock.now();
+    const monoMs = this.clock.mono();
     this.timeouts.watchClock(nowMs, monoMs);
     const count = chains.tally?.of(this.options.name) ?? { items: 0, bytes: 0 };
     const samples = samplesOf(rule, input);
@@ -156,15 +189,17 @@ export class WindowRunner implements RuleKind, TimeoutUser {
   /** A reading is refused while it cannot be stored, or if it opens a window whose result a receiver would refuse. */
   refusal(message: RuleMessage): DropCause | null {
     const { rule, output } = this.context;
-    const nowMs = this.parts.clock.now();
+    const nowMs = this.clock.now();
     const count = { items: 0, bytes: 0 };
     for (const input of message.qos === 0 ? [] : (samplesOf(rule, message.input) ?? [message.input]))
-      for (const one of this.finder.find({ ...message, input }, nowMs, count)) {
+      for (const one of this.finder.find({ ...message, input }, nowMs, count, null)) {
         if (one.outcome !== 'passed' || one.value === null) continue;
         if (!this.parts.store.journal.writing) return 'store-full';
-        const state = this.series.peek(one.series);
-        if (state.count > 0 && state.isAcknowledged && !isOver(state, timeOf(state, one, nowMs))) continue;
-        const result = this.resultOf(one.series, fold(close(state), one.value, one, nowMs, this.lengthMs, true));
+        const id = this.series.idOf(one.series);
+        const state = id === undefined ? NO_WINDOW : this.series.stateOf(id);
+        const placed = place(state, one, this, nowMs);
+        if (state.count > 0 && state.isAcknowledged && !isOver(state, placed.timeMs)) continue;
+        const result = this.resultOf(one.series, fold(close(state), one.value, placed, this, nowMs, true));
         const refusal =
           typeof result === 'string' ? null : output.refusal(result, message.chain, resultQos(this.options));
         if (refusal !== null) return refusal;
@@ -195,11 +230,24 @@ export class WindowRunner implements RuleKind, TimeoutUser {
   /** Sends the open windows of these series as they are, and forgets the series. */
   retire(isGone: (topic: string) => boolean): void {
     const { series } = this;
-    for (const id of series.all()) {
-      if (!isGone(topicIn(series.nameOf(id)))) continue;
-      if (series.isOpen(id)) this.post(id, series.stateOf(id));
-      series.forget(id);
-    }
+    for (const id of series.all()) if (isGone(topicIn(series.nameOf(id)))) this.forget(id);
+  }
+
+  private forget(id: number): void {
+    if (this.series.isOpen(id)) this.post(id, this.series.stateOf(id));
+    this.series.forget(id);
+  }
+
+  /** The time that the message has brought along, by the clock of the windows; null if there is none. */
+  private broughtMs(publication: Publication | null, nowMs: number): number | null {
+    const { times } = this.parts;
+    const time = this.hasTime ? null : broughtTime(publication);
+    if (time === null) return null;
+    const wallMs = times.wallMs(time);
+    if (wallMs !== null && this.clock.isWall) return wallMs;
+    // The age of a message of this boot is known even if the clock is not set.
+    const { boot, sinceMs } = times.now();
+    return time.boot === boot ? nowMs - (sinceMs - time.sinceMs) : wallMs;
   }
 
   private takeSample(
@@ -211,7 +259,7 @@ export class WindowRunner implements RuleKind, TimeoutUser {
   ): void {
     const { counts } = this.context;
     const { input, origin } = message;
-    for (const one of this.finder.find(message, nowMs, count)) {
+    for (const one of this.finder.find(message, nowMs, count, this.broughtMs(publication, nowMs))) {
       counts.matched.value++;
       const left = one.outcome === 'passed' ? this.add(one, message, publication, nowMs, monoMs) : one.outcome;
       if (one.outcome === 'error') counts.fail(input.topic, origin, failureText(one));
@@ -229,27 +277,40 @@ export class WindowRunner implements RuleKind, TimeoutUser {
   ): DropCause | null {
     const { series, cells } = this;
     if (reading.value === null) return 'no-number';
-    const id = series.find(reading.series);
+    const publisher = this.publisherOf(message);
+    const id = series.idOf(reading.series) ?? this.newSeries(reading.series, publisher, nowMs, monoMs);
     if (id === null) {
       this.warn('RULE-SERIES', reading);
       return 'series-full';
     }
+    const zone = this.hasTime ? this.zones.note(message.input.topic, reading.shownMs - nowMs, monoMs) : null;
+    // It comes only once, so other warnings must not suppress it.
+    if (zone !== null) this.parts.log('warn', 'RULE-ZONE', { ...this.fieldsOf(reading), ...zone });
     const before = series.stateOf(id);
-    const timeMs = timeOf(before, reading, nowMs);
-    if (timeMs < earliestMs(before)) {
+    const placed = place(before, reading, this, nowMs, series.doubtGapMs(id, monoMs));
+    series.noteDoubt(id, placed.doubtMs, monoMs);
+    if (placed.by === 'late') {
       this.warn('RULE-LATE', reading);
       return 'late';
     }
-    if (reading.timeMs === null && this.options.time !== '') {
+    if (placed.by !== 'own' && this.hasTime) {
       cells.untimed.value++;
       this.warn('RULE-TIME', reading);
     }
-    const closes = isOver(before, timeMs);
+    const closes = isOver(before, placed.timeMs);
     if (closes) this.post(id, before);
-    const state = fold(closes ? close(before) : before, reading.value, reading, nowMs, this.lengthMs, message.qos > 0);
-    // Readings without a time cannot close such a window, so they must not keep it open either.
-    const arrivedMs = reading.timeMs === null && isFixed(state) ? series.arrivedMs(id) : monoMs;
-    series.noteReading(id, state, this.passedBefore(message), arrivedMs);
+    const state = fold(closes ? close(before) : before, reading.value, placed, this, nowMs, message.qos > 0);
+    if (before.held !== 0 && before.held !== state.held && this.context.rule.names.has('increase')) {
+      const step = {
+        from: before.counter,
+        to: before.held,
+        step: returns(before, reading.value) ? 'dropped' : 'booked',
+      };
+      this.warnOfJump('warn', 'RULE-JUMP', { ...this.fieldsOf(reading), ...step });
+    }
+    // Readings without a time do not close such a window at once, so they must not keep it open either.
+    const arrivedMs = placed.by === 'guess' && isFixed(state) ? series.arrivedMs(id) : monoMs;
+    series.noteReading(id, state, this.passedBefore(message), publisher, arrivedMs);
     cells.readings.value++;
     if (state.endMs !== before.endMs || state.count === 1) this.timeouts.opened(id, nowMs, monoMs);
     if (!this.parts.store.journal.durable || (message.qos === 0 && !closes)) return null;
@@ -257,6 +318,23 @@ export class WindowRunner implements RuleKind, TimeoutUser {
     series.save(id, state, isAwaited);
     if (isAwaited) publication.stored = true;
     return null;
+  }
+
+  /** null if there is no room. */
+  private newSeries(name: string, publisher: number, nowMs: number, monoMs: number): number | null {
+    while (!this.series.hasRoomFor(name)) {
+      const victim = this.eviction.victimFor(publisher, nowMs, monoMs);
+      if (victim === null) return null;
+      this.forget(victim);
+    }
+    return this.series.create(name);
+  }
+
+  private publisherOf(message: RuleMessage): number {
+    const origin = this.parts.provenances.publisher ?? message.origin;
+    if (origin !== this.lastPublisher.origin)
+      this.lastPublisher = { origin, number: publisherNumber(origin.bridge ?? origin.clientId) };
+    return this.lastPublisher.number;
   }
 
   private passedBefore({ chain: { names } }: RuleMessage): readonly string[] {
@@ -288,7 +366,11 @@ export class WindowRunner implements RuleKind, TimeoutUser {
     return { state: name, topic: transform.topic, payload: Buffer.from(transform.payload), properties: null };
   }
 
-  private warn(id: 'RULE-SERIES' | 'RULE-LATE' | 'RULE-TIME', { series }: SeriesReading): void {
-    this.parts.warn('warn', id, { rule: this.options.name, topic: brief(topicIn(series), SHOWN) });
+  private warn(id: 'RULE-SERIES' | 'RULE-LATE' | 'RULE-TIME', reading: SeriesReading): void {
+    this.parts.warn('warn', id, this.fieldsOf(reading));
+  }
+
+  private fieldsOf({ series }: SeriesReading): { readonly rule: string; readonly topic: string } {
+    return { rule: this.options.name, topic: brief(topicIn(series), SHOWN) };
   }
 }

@@ -3,20 +3,27 @@
 //
 //   table  WINDOW_TABLE and the name of the rule
 //   key    the number of the series, or "rule" for the options under which the windows were collected
-//   value  a JSON list: the name of the series, the rules that its readings had passed, then the FIELDS of its state
+//   value  a JSON list: the name of the series, the rules that its readings had passed, then its FIELDS. Those
+//          after the first LEAST_FIELDS may be missing, and are then 0
 
 import { parseJson } from '../../../base/text/json.ts';
 import type { ClaimedTable, StateTables } from '../../../broker/broker.ts';
 import { WINDOW_TABLE } from '../../../mqtt/client-id.ts';
 import { MOST_BYTES, MOST_TOPICS } from '../pace.ts';
-import { NO_WINDOW, type WindowState } from './window.ts';
+import { FIXED, NO_WINDOW, type WindowState } from './window.ts';
 
 const RULE_KEY = 'rule';
-/** The numbers of a WindowState. In memory, the time of the last arrival follows. */
-const FIELDS = 13;
-const STRIDE = FIELDS + 1;
-/** The memory of a series, without the characters of its name. */
-const SERIES_BYTES = 236;
+/** The numbers of a WindowState, with the publisher among them. */
+const FIELDS = 18;
+const LEAST_FIELDS = 13;
+const PUBLISHER = 13;
+/** Only in memory: the monotonic times of the last arrival, and of the last reading if that was doubtful, or NaN. */
+const ARRIVED = FIELDS;
+const DOUBTED = FIELDS + 1;
+const STRIDE = FIELDS + 2;
+/** The memory of a series, without the characters of its name. MOST_BYTES does not count SPARED_BYTES of it. */
+const SERIES_BYTES = 284;
+const SPARED_BYTES = 48;
 const FIRST_SERIES = 64;
 const DIRECT: readonly string[] = [];
 
@@ -25,8 +32,10 @@ class SeriesRow {
   private readonly name: string;
   private readonly passed: readonly string[];
   private readonly state: WindowState;
+  private readonly publisher: number;
 
-  constructor(name: string, passed: readonly string[], state: WindowState) {
+  constructor(name: string, passed: readonly string[], state: WindowState, publisher: number) {
+    this.publisher = publisher;
     this.name = name;
     this.passed = passed;
     this.state = state;
@@ -37,7 +46,7 @@ class SeriesRow {
     // As differences, the later times are shorter.
     const [lengthMs, afterMs] = [endMs - startMs, count === 0 ? 0 : lastMs - startMs];
     const { name, passed } = this;
-    return JSON.stringify([
+    const row = [
       name,
       passed,
       startMs,
@@ -53,7 +62,14 @@ class SeriesRow {
       +isAcknowledged,
       this.state.lagMs,
       this.state.slackMs,
-    ]);
+      this.publisher,
+      this.state.largestStep,
+      this.state.held,
+      this.state.heldNext,
+      this.state.doubtMs,
+    ];
+    while (row.length > 2 + LEAST_FIELDS && row.at(-1) === 0) row.pop();
+    return JSON.stringify(row);
   }
 }
 
@@ -70,7 +86,7 @@ export class SeriesTable {
   private numbers = new Float64Array(FIRST_SERIES * STRIDE);
   private readonly freeIds: number[] = [];
   /** The series without an open window, the longest idle first. */
-  private readonly idle = new Set<number>();
+  private readonly idleIds = new Set<number>();
   /** By number: whether its row lacks some readings of QoS 0. */
   private readonly unsaved: boolean[] = [];
 
@@ -81,7 +97,7 @@ export class SeriesTable {
     for (const [key, text] of rows) if (key !== RULE_KEY) this.restore(key, parseJson(text, false));
     for (let id = 0; id < this.names.length; id++) if (this.names[id] === '') this.freeIds.push(id);
     const idle = [...this.ids.values()].filter((id) => !this.isOpen(id));
-    for (const id of idle.sort((a, b) => this.endMs(a) - this.endMs(b))) this.idle.add(id);
+    for (const id of idle.sort((a, b) => this.endMs(a) - this.endMs(b))) this.idleIds.add(id);
   }
 
   get size(): number {
@@ -89,11 +105,16 @@ export class SeriesTable {
   }
 
   get hasOpen(): boolean {
-    return this.ids.size > this.idle.size;
+    return this.ids.size > this.idleIds.size;
   }
 
   all(): Iterable<number> {
     return this.ids.values();
+  }
+
+  /** The series without an open window, the longest idle first. */
+  idle(): Iterable<number> {
+    return this.idleIds;
   }
 
   define(definition: string): void {
@@ -101,26 +122,22 @@ export class SeriesTable {
     this.definition = definition;
   }
 
-  /** The number of a series, which is added if need be; null if there is no room, since all windows are open. */
-  find(name: string): number | null {
-    const known = this.ids.get(name);
-    if (known !== undefined) return known;
-    while (this.ids.size >= MOST_TOPICS || this.bytes + bytesOf(name) > MOST_BYTES) {
-      const [oldest] = this.idle;
-      if (oldest === undefined) return null;
-      this.forget(oldest);
-    }
+  idOf(name: string): number | undefined {
+    return this.ids.get(name);
+  }
+
+  hasRoomFor(name: string): boolean {
+    const { size } = this.ids;
+    return size < MOST_TOPICS && this.bytes + bytesOf(name) - (size + 1) * SPARED_BYTES <= MOST_BYTES;
+  }
+
+  /** Adds a series, for which there must be room, and returns its number. */
+  create(name: string): number {
     const id = this.freeIds.pop() ?? this.names.length;
     // Copy: the name may be a slice that keeps a whole payload alive.
     this.add(id, JSON.parse(JSON.stringify(name)));
     this.write(id, NO_WINDOW);
     return id;
-  }
-
-  /** The state of a series, which is not added if it is unknown. */
-  peek(name: string): WindowState {
-    const id = this.ids.get(name);
-    return id === undefined ? NO_WINDOW : this.stateOf(id);
   }
 
   nameOf(id: number): string {
@@ -136,13 +153,35 @@ export class SeriesTable {
     return this.numbers[id * STRIDE + 2] > 0;
   }
 
+  isFixed(id: number): boolean {
+    return this.numbers[id * STRIDE + 12] === FIXED;
+  }
+
+  isIdle(id: number): boolean {
+    return this.idleIds.has(id);
+  }
+
+  bytesOf(id: number): number {
+    return bytesOf(this.names[id]);
+  }
+
+  /** The publisherNumber() of its last reading. */
+  publisherOf(id: number): number {
+    return this.numbers[id * STRIDE + PUBLISHER];
+  }
+
+  /** The time since its last reading, if that was doubtful and came after the start; otherwise 0. */
+  doubtGapMs(id: number, monoMs: number): number {
+    return monoMs - this.numbers[id * STRIDE + DOUBTED] || 0;
+  }
+
   endMs(id: number): number {
     return this.numbers[id * STRIDE + 1];
   }
 
   /** The monotonic time of its last reading; 0 if that came before the start. */
   arrivedMs(id: number): number {
-    return this.numbers[id * STRIDE + FIELDS];
+    return this.numbers[id * STRIDE + ARRIVED];
   }
 
   stateOf(id: number): WindowState {
@@ -162,21 +201,32 @@ export class SeriesTable {
       isAcknowledged: numbers[at + 10] === 1,
       lagMs: numbers[at + 11],
       slackMs: numbers[at + 12],
+      largestStep: numbers[at + 14],
+      held: numbers[at + 15],
+      heldNext: numbers[at + 16],
+      doubtMs: numbers[at + 17],
     };
   }
 
   /** Takes the state after a reading, in memory only. */
-  noteReading(id: number, state: WindowState, passed: readonly string[], monoMs: number): void {
-    if (state.count === 1) this.idle.delete(id);
+  noteReading(id: number, state: WindowState, passed: readonly string[], publisher: number, monoMs: number): void {
+    if (state.count === 1) this.idleIds.delete(id);
     this.write(id, state);
-    this.numbers[id * STRIDE + FIELDS] = monoMs;
+    this.numbers[id * STRIDE + PUBLISHER] = publisher;
+    this.numbers[id * STRIDE + ARRIVED] = monoMs;
     this.passed[id] = passed;
     this.unsaved[id] = true;
   }
 
+  /** Takes ReadingPlace.doubtMs of any reading, also of one that is left out. */
+  noteDoubt(id: number, doubtMs: number | null, monoMs: number): void {
+    this.numbers[id * STRIDE + 17] = doubtMs ?? 0;
+    this.numbers[id * STRIDE + DOUBTED] = doubtMs === null ? Number.NaN : monoMs;
+  }
+
   /** Takes and stores the state after a window has closed. */
   noteClosed(id: number, state: WindowState): void {
-    this.idle.add(id);
+    this.idleIds.add(id);
     this.write(id, state);
     this.save(id, state, false);
   }
@@ -184,7 +234,7 @@ export class SeriesTable {
   /** @param isAwaited the next acknowledgement waits for it */
   save(id: number, state: WindowState, isAwaited: boolean): void {
     this.unsaved[id] = false;
-    this.table.put(String(id), new SeriesRow(this.names[id], this.passed[id], state), isAwaited);
+    this.table.put(String(id), new SeriesRow(this.names[id], this.passed[id], state, this.publisherOf(id)), isAwaited);
   }
 
   saveAll(): void {
@@ -194,7 +244,7 @@ export class SeriesTable {
   forget(id: number): void {
     const name = this.names[id];
     this.ids.delete(name);
-    this.idle.delete(id);
+    this.idleIds.delete(id);
     this.names[id] = '';
     this.numbers[id * STRIDE + 2] = 0;
     this.freeIds.push(id);
@@ -228,6 +278,7 @@ export class SeriesTable {
       this.numbers = grown;
     }
     this.names[id] = name;
+    this.numbers[id * STRIDE + DOUBTED] = Number.NaN;
     this.ids.set(name, id);
     this.bytes += bytesOf(name);
   }
@@ -248,13 +299,18 @@ export class SeriesTable {
     numbers[at + 10] = state.isAcknowledged ? 1 : 0;
     numbers[at + 11] = state.lagMs;
     numbers[at + 12] = state.slackMs;
+    numbers[at + 14] = state.largestStep;
+    numbers[at + 15] = state.held;
+    numbers[at + 16] = state.heldNext;
+    numbers[at + 17] = state.doubtMs;
   }
 
   private restore(key: string, row: unknown): void {
     const id = /^\d+$/.test(key) ? Number(key) : MOST_TOPICS;
     const [name, passed, ...fields] = Array.isArray(row) ? row : [];
     const isNamed = typeof name === 'string' && name !== '' && !this.ids.has(name) && Array.isArray(passed);
-    if (id >= MOST_TOPICS || !isNamed || fields.length !== FIELDS || !fields.slice(0, 3).every(Number.isSafeInteger)) {
+    const isWhole = fields.length >= LEAST_FIELDS && fields.length <= FIELDS;
+    if (id >= MOST_TOPICS || !isNamed || !isWhole || !fields.slice(0, 3).every(Number.isSafeInteger)) {
       this.damaged++;
       this.table.delete(key);
       return;

@@ -1,8 +1,9 @@
 // Finds the windows that no later reading has closed in time, and notices when the clock is set back. A window is due
 // `wait` after the latest of its end, its last arrival and the start of the gateway. The end is a time of the wall
 // clock. The other two are monotonic, so that setting the clock does not cut off a device that is sending its buffer.
-import type { Clock, Timer } from '../../../base/clock.ts';
+import type { Timer } from '../../../base/clock.ts';
 import { BATCH_RESULTS } from '../outbox.ts';
+import type { WindowClock } from './clock.ts';
 import type { SeriesTable } from './series.ts';
 
 /** How often the clocks are compared while a window is open. */
@@ -17,16 +18,16 @@ const SERIES_A_MS = 500;
 export interface TimeoutUser {
   readonly series: SeriesTable;
   readonly lengthMs: number;
-  readonly waitMs: number;
   /** Whether earlier results have yet to leave. */
   readonly isBusy: boolean;
+  waitMs(id: number): number;
   timedOut(id: number): void;
   /** The clock was set back by more than a window. */
   setBack(): void;
 }
 
 export class WindowTimeouts {
-  private readonly clock: Clock;
+  private readonly clock: WindowClock;
   private readonly user: TimeoutUser;
   /** The monotonic time of the gateway's start; null while no window may time out. */
   private startedMs: number | null = null;
@@ -40,7 +41,7 @@ export class WindowTimeouts {
   /** What the last search has found, the first one last. */
   private due: number[] = [];
 
-  constructor(clock: Clock, user: TimeoutUser) {
+  constructor(clock: WindowClock, user: TimeoutUser) {
     this.clock = clock;
     this.user = user;
     this.offsetMs = clock.now() - clock.mono();
@@ -74,8 +75,11 @@ export class WindowTimeouts {
   }
 
   private leftMs(id: number, nowMs: number, monoMs: number): number {
-    const { series, waitMs } = this.user;
-    return waitMs + Math.max(series.endMs(id) - nowMs, Math.max(series.arrivedMs(id), this.startedMs ?? 0) - monoMs);
+    const { series } = this.user;
+    return (
+      this.user.waitMs(id) +
+      Math.max(series.endMs(id) - nowMs, Math.max(series.arrivedMs(id), this.startedMs ?? 0) - monoMs)
+    );
   }
 
   private arm(atMs: number): void {

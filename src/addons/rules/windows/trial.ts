@@ -5,9 +5,10 @@ import { keyIn } from '../items.ts';
 import type { OneTrial, RuleSample, RuleTrial } from '../rules.ts';
 import { Transform } from '../transform.ts';
 import { failure, inputsOf, resultIn, UNMATCHED } from '../trial.ts';
+import { place } from './placement.ts';
 import { ReadingFinder } from './readings.ts';
 import { makeResult } from './runner.ts';
-import { close, earliestMs, fold, isOver, NO_WINDOW, timeOf, type WindowState } from './window.ts';
+import { close, fold, isOver, NO_WINDOW, type WindowState } from './window.ts';
 
 const UNTIMED = 'time gives no usable time, so the open window or the time of arrival is used';
 
@@ -23,6 +24,7 @@ export function tryWindows(
   const origin = { kind: 'client', clientId, username, bridge: null } as const;
   const finder = new ReadingFinder(rule, () => nowMs);
   const transform = new Transform(rule, () => nowMs);
+  const windows = { lengthMs: rule.options.windowMs, hasTime: rule.time !== null };
   const states = new Map<string, WindowState>();
   const untimed = new Set<string>();
   const items: (OneTrial & { key: string })[] = [];
@@ -32,25 +34,21 @@ export function tryWindows(
     items.push({ key: keyIn(series), ...(untimed.delete(series) && { reason: UNTIMED }), ...trial });
   };
   for (const input of inputsOf(rule, sample, properties))
-    for (const one of finder.find({ source, input, qos, origin }, nowMs, { items: 0, bytes: 0 })) {
+    for (const one of finder.find({ source, input, qos, origin }, nowMs, { items: 0, bytes: 0 }, null)) {
       const key = one.key ?? '';
       if (one.outcome !== 'passed') {
         items.push({ key, ...failure(one.outcome, one.error) });
         continue;
       }
       const before = states.get(one.series) ?? NO_WINDOW;
-      const timeMs = timeOf(before, one, nowMs);
+      const placed = place(before, one, windows, nowMs);
       if (one.value === null) items.push({ key, outcome: 'filtered', reason: 'the value is not a number' });
-      else if (timeMs < earliestMs(before))
-        items.push({ key, outcome: 'filtered', reason: 'late: its window has closed' });
+      else if (placed.by === 'late') items.push({ key, outcome: 'filtered', reason: 'late: its window has closed' });
       else {
-        const closes = isOver(before, timeMs);
+        const closes = isOver(before, placed.timeMs);
         if (closes) send(one.series, before);
         if (one.timeMs === null && rule.time !== null) untimed.add(one.series);
-        states.set(
-          one.series,
-          fold(closes ? close(before) : before, one.value, one, nowMs, rule.options.windowMs, false),
-        );
+        states.set(one.series, fold(closes ? close(before) : before, one.value, placed, windows, nowMs, false));
       }
     }
   for (const [series, state] of states) send(series, state);

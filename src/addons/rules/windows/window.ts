@@ -1,26 +1,30 @@
 // The state of one series, and the functions that change it. A series keeps sums, not messages. Pure.
 //
-// A reading without a usable time must not make later readings late. So it joins the open window. If there is none, it
-// opens a *provisional* one, at the time that its device's clock should show. The first reading with a time can move
-// that window back.
+// A reading without a usable time must not make later readings late. So a window that it opens is *provisional*: the
+// first reading with a time can move it back. placement.ts chooses the time of a reading, and counter.ts its step.
 import { DAY_MS } from '../../../config/schema/rules.ts';
 import type { WindowSummary } from '../expression.ts';
-
-/** A counter that falls below this share of its value has been reset. Home Assistant draws the line there too. */
-const RESET_SHARE = 0.9;
+import { type CounterState, countReading } from './counter.ts';
 
 /** How far the clock of a device may be ahead. */
 export const AHEAD_MS = 60_000;
-const FIXED = -1;
+export const FIXED = -1;
 
-export interface ReadingTime {
-  /** null if it has no usable time of its own. */
-  readonly timeMs: number | null;
-  /** The second instant of a local time that has occurred twice; otherwise the same as `timeMs`. */
-  readonly repeatMs: number | null;
+export interface WindowRule {
+  readonly lengthMs: number;
+  /** Whether it has the key `time`. */
+  readonly hasTime: boolean;
 }
 
-export interface WindowState {
+export interface ReadingPlace {
+  /** guess: it has no time, and counts at the one that its device should show. late: it is left out. */
+  readonly by: 'own' | 'guess' | 'arrival' | 'late';
+  readonly timeMs: number;
+  /** As in WindowState, with this reading; null if it is not doubtful. */
+  readonly doubtMs: number | null;
+}
+
+export interface WindowState extends CounterState {
   /** The open window, or the last closed one. The start belongs to it, and the end does not. */
   readonly startMs: number;
   readonly endMs: number;
@@ -33,17 +37,35 @@ export interface WindowState {
   readonly last: number;
   readonly lastMs: number;
   readonly increase: number;
-  /** The value from which the next step of `increase` counts; 0 = there is none yet. */
-  readonly counter: number;
   /** Whether one of its readings had QoS 1 or 2. */
   readonly isAcknowledged: boolean;
   /** How far the last reading with a time was behind its arrival. */
   readonly lagMs: number;
   /** How far a provisional window can move back without reaching a closed one; otherwise FIXED. */
   readonly slackMs: number;
+  /** For how long all readings have been doubtful (placement.ts), up to one window. */
+  readonly doubtMs: number;
 }
 
-export const NO_WINDOW: WindowState = emptied(0, 0, 0, 0);
+export const NO_WINDOW: WindowState = {
+  startMs: 0,
+  endMs: 0,
+  count: 0,
+  sum: 0,
+  min: 0,
+  max: 0,
+  last: 0,
+  lastMs: 0,
+  increase: 0,
+  counter: 0,
+  isAcknowledged: false,
+  lagMs: 0,
+  slackMs: 0,
+  largestStep: 0,
+  held: 0,
+  heldNext: 0,
+  doubtMs: 0,
+};
 
 /** The earliest time that the series still takes. */
 export function earliestMs({ count, startMs, endMs, slackMs }: WindowState): number {
@@ -55,14 +77,9 @@ export function isFixed({ count, slackMs }: WindowState): boolean {
   return count > 0 && slackMs === FIXED;
 }
 
-/** The time at which a reading counts. A clock that was set back a little makes no reading late. */
-export function timeOf(state: WindowState, { timeMs, repeatMs }: ReadingTime, nowMs: number): number {
-  const reachedMs = state.count > 0 ? state.lastMs : state.endMs;
-  if (timeMs === null) return isFixed(state) ? reachedMs : Math.max(nowMs - state.lagMs, reachedMs);
-  if (repeatMs === null || repeatMs === timeMs) return timeMs;
-  // A buffer has the repeated hour twice, so the arrival alone cannot decide.
-  const hasPassed = timeMs < earliestMs(state) || reachedMs - timeMs > (repeatMs - timeMs) / 2;
-  return hasPassed || Math.abs(nowMs - state.lagMs - repeatMs) <= AHEAD_MS ? repeatMs : timeMs;
+/** The latest time that the series has had. */
+export function reachedMs({ count, lastMs, endMs }: WindowState): number {
+  return count > 0 ? lastMs : endMs;
 }
 
 /** Whether the open window must be closed before a reading of this time is folded. */
@@ -74,18 +91,17 @@ export function isOver({ count, endMs }: WindowState, timeMs: number): boolean {
 export function fold(
   state: WindowState,
   value: number,
-  time: ReadingTime,
+  { by, timeMs, doubtMs }: ReadingPlace,
+  { lengthMs, hasTime }: WindowRule,
   nowMs: number,
-  lengthMs: number,
   isAcknowledged: boolean,
 ): WindowState {
-  const timeMs = timeOf(state, time, nowMs);
-  const isTimed = time.timeMs !== null;
+  const isTimed = by === 'own';
   const isFirst = state.count === 0;
-  const setsStart = isFirst || (isTimed && !isFixed(state));
+  const setsStart = isFirst || (hasTime && isTimed && !isFixed(state));
   const startMs = setsStart ? startOf(timeMs, lengthMs, 0) : state.startMs;
   const isLatest = setsStart || timeMs >= state.lastMs;
-  const step = isLatest ? stepOf(state.counter, value) : null;
+  const { counter, largestStep, held, heldNext, step } = countReading(state, isLatest ? value : 0);
   return {
     startMs,
     endMs: setsStart ? startOf(timeMs, lengthMs, 1) : state.endMs,
@@ -95,53 +111,32 @@ export function fold(
     max: isFirst ? value : Math.max(state.max, value),
     last: isLatest ? value : state.last,
     lastMs: isLatest ? timeMs : state.lastMs,
-    increase: state.increase + (step ?? 0),
-    counter: step === null ? state.counter : value,
+    increase: state.increase + step,
+    counter,
     isAcknowledged: state.isAcknowledged || isAcknowledged,
-    lagMs: isTimed && isLatest ? Math.max(nowMs - timeMs, 0) : state.lagMs,
+    lagMs: by === 'arrival' ? 0 : doubtMs === null ? Math.max(nowMs - timeMs, 0) : state.lagMs,
     slackMs: isTimed ? FIXED : isFirst ? Math.max(startMs - state.endMs, 0) : state.slackMs,
+    largestStep,
+    held,
+    heldNext,
+    doubtMs: doubtMs ?? 0,
   };
 }
 
-export function close({ startMs, endMs, counter, lagMs }: WindowState): WindowState {
-  return emptied(startMs, endMs, counter, lagMs);
+export function close(state: WindowState): WindowState {
+  const { startMs, endMs, counter, lagMs, largestStep, held, heldNext, doubtMs } = state;
+  return { ...NO_WINDOW, startMs, endMs, counter, lagMs, largestStep, held, heldNext, doubtMs };
 }
 
 /** Closes the window, and lets the series take readings of any time again. */
-export function rewind({ counter }: WindowState): WindowState {
-  return emptied(0, 0, counter, 0);
+export function rewind(state: WindowState): WindowState {
+  return { ...close(state), startMs: 0, endMs: 0, lagMs: 0, doubtMs: 0 };
 }
 
 export function summaryOf({ startMs, count, sum, min, max, last, increase }: WindowState): WindowSummary {
   // Rounding errors of the sum must not put the mean of equal readings beside them.
   const mean = Number.isFinite(sum) ? Math.min(Math.max(sum / count, min), max) : Number.NaN;
   return { start: new Date(startMs), count: BigInt(count), sum, mean, min, max, last, increase };
-}
-
-function emptied(startMs: number, endMs: number, counter: number, lagMs: number): WindowState {
-  return {
-    startMs,
-    endMs,
-    count: 0,
-    sum: 0,
-    min: 0,
-    max: 0,
-    last: 0,
-    lastMs: 0,
-    increase: 0,
-    counter,
-    isAcknowledged: false,
-    lagMs,
-    slackMs: 0,
-  };
-}
-
-/** What a reading adds to `increase`; null if it is ignored. A meter that starts reports 0. A small fall is noise. */
-function stepOf(counter: number, value: number): number | null {
-  if (value === 0) return null;
-  if (counter === 0) return 0;
-  if (value >= counter) return value - counter;
-  return value < counter * RESET_SHARE ? Math.max(value, 0) : null;
 }
 
 /** The start of the window that contains this time, or with `later` = 1 of the next one. */

@@ -14,6 +14,7 @@ import type { KindContext } from '../kind.ts';
 import { contextOf } from '../rule.ts';
 import type { RuleOptions, RuleSample, RuleTrial } from '../rules.ts';
 import { succeeds } from '../succession.ts';
+import { WindowClock } from './clock.ts';
 import { type WindowParts, WindowRunner } from './runner.ts';
 import { SeriesTable } from './series.ts';
 import { tryWindows } from './trial.ts';
@@ -36,6 +37,7 @@ function continues(rule: CompiledRule, earlier: RuleOptions): (topic: string) =>
 
 export class RuleWindows {
   private readonly parts: WindowParts;
+  private readonly clock: WindowClock;
   private readonly compiler: Compiler;
   /** By the name of the rule. Those of rules that are switched off stay, and do not run. */
   private readonly runners = new Map<string, WindowRunner>();
@@ -43,6 +45,7 @@ export class RuleWindows {
 
   constructor(parts: WindowParts, compiler: Compiler) {
     this.parts = parts;
+    this.clock = new WindowClock(parts.clock);
     this.compiler = compiler;
   }
 
@@ -57,7 +60,7 @@ export class RuleWindows {
     }
     const series = earlier?.series ?? new SeriesTable(this.parts.store.tables, options.name);
     series.define(JSON.stringify(options));
-    const runner = new WindowRunner(context, this.parts, series);
+    const runner = new WindowRunner(context, this.parts, this.clock, series);
     runner.setStarted(this.startedMs);
     this.runners.set(options.name, runner);
     return runner;
@@ -143,7 +146,7 @@ export class RuleWindows {
     const rule = this.compiled(series.definition);
     const lost = series.damaged + (rule === null ? series.size : 0);
     if (lost > 0) warn('error', 'RULE-STATE', { rule: name, series: lost });
-    if (rule !== null) return new WindowRunner(contextOf(rule, this.parts), this.parts, series);
+    if (rule !== null) return new WindowRunner(contextOf(rule, this.parts), this.parts, this.clock, series);
     series.drop();
     return null;
   }

@@ -1,0 +1,120 @@
+// The type of each field of one measurement. InfluxDB refuses a whole point for a value of another type, and chooses
+// the types again in each shard. So the first value decides here, until the field's expression changes or the server
+// names another type. A value that does not fit goes into a field beside it.
+//
+//   table  FIELDS_TABLE and the name of the table
+//   key    the name of the field
+//   value  a JSON list: its type, its column, and the digest of what has filled that column
+import { createHash } from 'node:crypto';
+import { parseJson } from '../../base/text/json.ts';
+import type { StateTables } from '../../broker/broker.ts';
+import type { FillingRule } from '../rules/rules.ts';
+
+export const FIELDS_TABLE = 'table-fields:';
+
+/** The types that InfluxDB knows. */
+const TYPES = ['float', 'integer', 'unsigned', 'boolean', 'string'] as const;
+export type FieldType = (typeof TYPES)[number];
+
+export type FieldValue = number | bigint | boolean | string;
+
+export interface FieldMemory {
+  readonly state: StateTables;
+  /** The rules that fill the table: the same list until one of them changes. */
+  rules(): readonly FillingRule[];
+}
+
+export interface KnownField {
+  readonly name: string;
+  readonly type: FieldType;
+  readonly column: string;
+}
+
+export class FieldTypes {
+  private readonly table: string;
+  private readonly measurement: string;
+  private readonly memory: FieldMemory | null;
+  private readonly fields = new Map<string, KnownField>();
+  private rules: readonly FillingRule[] | null = null;
+  private texts: ReadonlySet<string> = new Set();
+  /** In this batch: the fields whose type the server has named, and those for which its shards name different ones. */
+  private readonly learned = new Set<string>();
+  private readonly contested = new Set<string>();
+
+  /** @param measurement says where the points go, so that the types of another place are forgotten */
+  constructor(table: string, measurement: string, memory: FieldMemory | null) {
+    this.table = FIELDS_TABLE + table;
+    this.measurement = measurement;
+    this.memory = memory;
+  }
+
+  beginBatch(): void {
+    this.learned.clear();
+    this.contested.clear();
+    const { memory } = this;
+    if (memory === null || memory.rules() === this.rules) return;
+    this.rules = memory.rules();
+    this.texts = new Set(this.rules.flatMap(({ columns }) => columns.flatMap((one) => (one.isText ? one.name : []))));
+    this.fields.clear();
+    for (const [name, text] of [...(memory.state.all.get(this.table) ?? [])]) {
+      const row = parseJson(text);
+      const [type, column, digest] = Array.isArray(row) ? row : [];
+      if (TYPES.includes(type) && digest === this.digestOf(column)) this.fields.set(name, { name, type, column });
+      else memory.state.delete(this.table, name);
+    }
+  }
+
+  /** Whether a rule says that the column holds text, even if that reads like a number. */
+  isText(column: string): boolean {
+    return this.texts.has(column);
+  }
+
+  typeOf(field: string): FieldType | undefined {
+    return this.fields.get(field)?.type;
+  }
+
+  /** @param taken the other names in the point */
+  fieldFor(column: string, value: FieldValue, taken: readonly string[]): KnownField {
+    const sort = typeof value === 'string' ? 'text' : typeof value === 'boolean' ? 'boolean' : 'number';
+    for (let name = column; ; name += `_${sort}`) {
+      if (name !== column && taken.includes(name)) continue;
+      const field = this.fields.get(name) ?? this.remember({ name, type: FIRST_TYPES[sort], column });
+      if (fits(value, field.type) && !this.contested.has(name)) return field;
+    }
+  }
+
+  /** Takes the type that the server has named. False if sending the batch again would change nothing. */
+  learn(name: string, type: FieldType): boolean {
+    const field = this.fields.get(name);
+    if (field === undefined || field.type === type || this.contested.has(name)) return false;
+    (this.learned.has(name) ? this.contested : this.learned).add(name);
+    this.remember({ ...field, type });
+    return true;
+  }
+
+  private remember(field: KnownField): KnownField {
+    const { name, type, column } = field;
+    this.fields.set(name, field);
+    this.memory?.state.put(this.table, name, JSON.stringify([type, column, this.digestOf(column)]));
+    return field;
+  }
+
+  private digestOf(column: string): string {
+    const all = (this.rules ?? []).flatMap(({ columns }) => columns);
+    const sources = new Set(all.flatMap(({ name, source }) => (name === column ? source : [])));
+    return createHash('sha256')
+      .update(JSON.stringify([this.measurement, ...[...sources].sort()]))
+      .digest('base64url');
+  }
+}
+
+/** A new field of numbers is a float, or 20.5 after 21 would not fit. */
+const FIRST_TYPES = { text: 'string', boolean: 'boolean', number: 'float' } as const;
+
+function fits(value: FieldValue, type: FieldType): boolean {
+  if (typeof value === 'string' || typeof value === 'boolean') return type === typeof value;
+  if (type === 'float') return true;
+  if (typeof value === 'number' && !Number.isInteger(value)) return false;
+  if (type === 'integer') return value >= -(2 ** 63) && value < 2 ** 63;
+  return type === 'unsigned' && value >= 0 && value < 2 ** 64;
+}

@@ -1,0 +1,60 @@
+// Looks at the stored rows that a batch is about to replace. An upsert does not say which rows it has skipped, and it
+// uses up a value of the table's serial even if it only updates. The statement alone still decides what is written, so
+// a key that is not recognized here only goes uncounted.
+import { timeInUtc } from '../../mqtt/time-value.ts';
+import type { RowBinder } from './binder.ts';
+import type { BoundRow, BoundValue, DatabaseColumn, TableDatabase } from './database.ts';
+import { isOlder, keyOf, type TimedRow } from './newest.ts';
+
+export interface ComparedRows {
+  /** Those that replace a row have its serial. */
+  readonly rows: readonly TimedRow[];
+  /** The given rows that are older than the one of their key. */
+  readonly older: readonly TimedRow[];
+}
+
+export async function compareWithStored(
+  database: TableDatabase,
+  rows: readonly TimedRow[],
+  { key, time, keptSerial }: RowBinder,
+  nowMs: number,
+): Promise<ComparedRows> {
+  if (time === null && keptSerial === null) return { rows, older: [] };
+  const nameOf = (values: readonly BoundValue[]): string =>
+    JSON.stringify(key.map(({ kind }, i) => (kind === 'time' ? instantOf(values[i]) : null) ?? String(values[i])));
+  const names = rows.map((row) => nameOf(keyOf(row, key)));
+  const keys = new Map(rows.map((row, i) => [names[i], keyOf(row, key)]));
+  const found = await database.lookUp(key, [...keys.values()], [...key, time ?? key[0], keptSerial ?? key[0]]);
+  const serials = new Map(found.map((row) => [nameOf(row), row[key.length + 1]]));
+  const reached = new Map(found.map((row) => [nameOf(row), millisecondsOf(row[key.length])]));
+  // A column with fewer decimal places may have rounded the stored time up.
+  const roundingMs = time?.kind === 'time' && time.scale !== undefined ? 10 ** (3 - time.scale) / 2 : 0;
+  const older = rows.filter(({ columns, values, isForced }, i) => {
+    const timeMs = time === null ? Number.NaN : millisecondsOf(values[columns.indexOf(time)]);
+    if (isOlder(timeMs + roundingMs, reached.get(names[i]), nowMs)) return isForced !== true;
+    reached.set(names[i], timeMs);
+    return false;
+  });
+  const widened = new Map<BoundRow['columns'], DatabaseColumn[]>();
+  const withSerial = (row: TimedRow, i: number): TimedRow => {
+    const serial = serials.get(names[i]) ?? null;
+    if (keptSerial === null || serial === null || row.columns.some(({ name }) => name === keptSerial.name)) return row;
+    const columns = widened.get(row.columns) ?? [...row.columns, keptSerial];
+    widened.set(row.columns, columns);
+    return { ...row, columns, values: [...row.values, serial] };
+  };
+  return { rows: rows.map(withSerial), older };
+}
+
+/** One spelling for each instant. The databases keep UTC, and may leave the zone out. */
+function instantOf(value: BoundValue): string | null {
+  const text = String(value);
+  const utc = /^\d+(?:\.\d+)?$/.test(text)
+    ? timeInUtc(Number(text), 0)
+    : (timeInUtc(`${text}Z`, 0) ?? timeInUtc(text, 0));
+  return utc?.replace(/(\.\d{3}\d*?)0+Z$/, '$1Z') ?? null;
+}
+
+function millisecondsOf(value: BoundValue): number {
+  return Date.parse(instantOf(value) ?? '');
+}
