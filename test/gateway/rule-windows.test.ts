@@ -132,14 +132,13 @@ test('after a long stop, a window waits for the rest of its readings from the st
 });
 
 describe('a start with a clock that is behind the stored windows', () => {
+  /** Within the life of the stored session. */
+  const STORED_MS = 28_402_000 * MINUTE;
   const AT = SUM.replace('sum = sum', 'sum = sum, at = "millis(start) / 60000 % 1000"');
 
-  async function bootedAt(wallMs: (storedMs: number) => number, storedMs = 60_000_000 * 30_000): Promise<Plant> {
+  async function bootedAt(wallMs: (storedMs: number) => number, storedMs = STORED_MS): Promise<Plant> {
     const plant = await plantWith(AT);
     plant.clock.setWall(storedMs);
-    // That step has ended the session.
-    await plant.run(2000);
-    await results(plant);
     await send(plant, 1);
     await plant.crash();
     plant.clock.setWall(wallMs(storedMs));
@@ -155,7 +154,7 @@ describe('a start with a clock that is behind the stored windows', () => {
     const plant = await bootedAt(wallMs);
     await plant.run(MINUTE);
     await send(plant, 4);
-    plant.clock.setWall(60_000_000 * 30_000 + 30 * MINUTE);
+    plant.clock.setWall(STORED_MS + 30 * MINUTE);
     await send(plant, 8);
     const sums = ['3,"at":0', '4,"at":1', '8,"at":30'];
     expect(await results(plant, MINUTE)).toEqual(sums.map((text) => `out/a {"sum":${text}}`));
@@ -175,7 +174,7 @@ describe('a start with a clock that is behind the stored windows', () => {
   });
 
   test('believes a clock that is years behind, since the box was once set to 2035', async () => {
-    const plant = await bootedAt(() => 60_000_000 * 30_000 + 7 * MINUTE, 60_000_000 * 34_300);
+    const plant = await bootedAt(() => STORED_MS + 7 * MINUTE, 60_000_000 * 34_300);
     expect(await results(plant, MINUTE)).toEqual(['out/a {"sum":1,"at":0}', 'out/a {"sum":2,"at":7}']);
     expect(plant.logged).toContain('RULE-CLOCK');
   });
