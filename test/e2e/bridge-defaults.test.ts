@@ -173,6 +173,9 @@ for (const { name, installed, version, hasQos2, start } of PEERS) {
           const conf = bridgeConf(line.port, `clientid = up-${commit}, ${keys}\n${rules}`, store);
           const old = await run(await (released[commit] ??= checkOut(commit)), conf);
           await untilSubscribed(old.port, remote.port);
+          // 2.0.0 begins its first session with Clean Start, and NanoMQ does not keep such a session.
+          line.cut();
+          await untilSubscribed(old.port, remote.port);
           const [far, before] = [await clientAt(remote.port), await deviceAt(old.port)];
           await far.subscribe('up/reading');
           await before.subscribe('upgrade/#');

@@ -2,14 +2,18 @@
 import fc from 'fast-check';
 import { expect, onTestFinished, test } from 'vitest';
 import { connectPacket, NEVER_EXPIRES } from '../../../src/bridge/mqtt/line/connect.ts';
+import { RemoteNotes } from '../../../src/bridge/mqtt/line/notes.ts';
 import { connectForms, firstOpening, step } from '../../../src/bridge/mqtt/line/opening.ts';
 import type { MqttBridgeOptions } from '../../../src/bridge/mqtt/options.ts';
+import { StaleIds } from '../../../src/bridge/mqtt/outgoing/stale-ids.ts';
 import { mappedFilter, mapTopic } from '../../../src/bridge/mqtt/topic.ts';
+import { JournalTables } from '../../../src/broker/tables.ts';
 import { mqttBridgeOptions } from '../../../src/gateway/options.ts';
 import { encodePacket } from '../../../src/mqtt/codec/packet.ts';
 import type { SubscribePacket } from '../../../src/mqtt/packet.ts';
 import { PUBACK, PUBCOMP, PUBLISH, PUBREL, SUBACK, SUBSCRIBE, UNSUBSCRIBE } from '../../../src/mqtt/packet-type.ts';
 import { matches } from '../../../src/mqtt/topic.ts';
+import { memoryJournal } from '../../../src/store/memory.ts';
 import { config } from '../../harness/config-files.ts';
 import {
   MqttBench,
@@ -256,4 +260,18 @@ test.each([
     await b.run(500);
   }
   expect(counts).toEqual([count, 0]);
+});
+
+test('processes that draw different lanes share no packet id of QoS 2, in a window of 20', () => {
+  const idsOf = (random: number): (number | null)[] => {
+    const ids = new StaleIds(65_000, new RemoteNotes(new JournalTables(memoryJournal()), 'ids', 'q'), random);
+    const given: (number | null)[] = [];
+    while (given.length < 3000) given.push(ids.next((id) => given.slice(-19).includes(id)));
+    return [...new Set(given)];
+  };
+  const all = [0, 0.04, 0.5, 0.999].flatMap(idsOf);
+  expect([new Set(all).size, all.every((id) => id !== null && id > 65_000 - 1024 && id <= 65_000)]).toEqual([
+    all.length,
+    true,
+  ]);
 });

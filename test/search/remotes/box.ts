@@ -18,7 +18,7 @@ export interface BoxFile {
 }
 
 export class Box {
-  readonly clock = new FakeClock();
+  readonly clock: FakeClock;
   readonly remote: ModelRemote;
   /** What a subscriber of all topics gets from the bridge. */
   readonly got: Sent[] = [];
@@ -29,28 +29,38 @@ export class Box {
   private readonly disk = new Disk();
   private readonly build: Build;
 
-  private constructor(make: Make, build: Build) {
-    this.remote = new ModelRemote(this.clock, make);
+  private constructor(clock: FakeClock, remote: ModelRemote, build: Build) {
+    this.clock = clock;
+    this.remote = remote;
     this.build = build;
   }
 
   /** Plays a story, which begins with start(). */
   static async play<T>(make: Make, file: BoxFile, story: (box: Box) => Promise<T>, tree?: string): Promise<T> {
-    const box = new Box(make, await loadBuild(tree));
-    await box.remote.start();
-    const bridge = `server = "mqtt-tcp://127.0.0.1:${box.remote.port}"\n${file.keys}`;
+    const clock = new FakeClock();
+    const remote = new ModelRemote(clock, make);
+    await remote.start();
+    return new Box(clock, remote, await loadBuild(tree)).live(file, story).finally(() => remote.stop());
+  }
+
+  /** The same for a second box at this remote. */
+  twin<T>(file: BoxFile, story: (box: Box) => Promise<T>): Promise<T> {
+    return new Box(this.clock, this.remote, this.build).live(file, story);
+  }
+
+  private async live<T>(file: BoxFile, story: (box: Box) => Promise<T>): Promise<T> {
+    const bridge = `server = "mqtt-tcp://127.0.0.1:${this.remote.port}"\n${file.keys}`;
     const store = file.stores ? 'persistence.path = t.db' : '';
     writeFileSync(
-      join(box.folder, 'c.conf'),
+      join(this.folder, 'c.conf'),
       `listeners.tcp.bind = "127.0.0.1:0"\n${store}\nbridges.mqtt.up {\n${bridge}\n}`,
     );
     try {
-      return await story(box);
+      return await story(this);
     } finally {
-      await box.stop(0);
-      box.remote.stop();
-      box.disk.close();
-      rmSync(box.folder, { recursive: true });
+      await this.stop(0);
+      this.disk.close();
+      rmSync(this.folder, { recursive: true });
     }
   }
 

@@ -157,6 +157,7 @@ export class ModelRemote {
     };
     const accept = (): void => {
       const { clientId, clean, protocolVersion, properties } = login;
+      if (protocolVersion === 5) this.sessions.get(clientId)?.send?.({ cmd: 'disconnect', reasonCode: 0x8e });
       this.sessions.get(clientId)?.end();
       const old = clean ? undefined : this.sessions.get(clientId);
       session = old ?? { filters: new Map(), unacknowledged: new Map(), held: new Map(), isKept: false, send, end };

@@ -162,6 +162,21 @@ describe('a default never costs the connection', () => {
       expect(box.remote.got.length).toBe(5);
     }));
 
+  test('two boxes that share a client id lose no reading of QoS 2', () =>
+    started(MOSQUITTO, UP, (first) =>
+      first.twin({ keys: UP, stores: true }, async (second) => {
+        await second.start();
+        await first.run(2000);
+        for (let n = 0; n < 400; n++) {
+          for (const [i, box] of [first, second].entries())
+            box.publish({ topic: 'up/a', payload: `${i}.${n}`, qos: 2 });
+          await first.run(25);
+        }
+        await first.until(() => first.status.remote?.queued === 0 && second.status.remote?.queued === 0, 120_000);
+        expect(new Set(payloads(first.remote.got)).size).toBe(800);
+      }),
+    ));
+
   test('stale ids are released at a start only once the bridge has sent QoS 2', () =>
     started(MOSQUITTO, `${UP}, ${DOWN}`, async (box) => {
       const releases: number[] = [];

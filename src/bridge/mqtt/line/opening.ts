@@ -58,7 +58,7 @@ export interface OpeningState {
   readonly usesStandIn: boolean;
   /** An implied session whose filters are unknown is discarded, since MQTT cannot list them. found: there is one. */
   readonly discard: 'due' | 'found' | 'done';
-  /** The session that the remote will report is an empty one, which a trial has begun. */
+  /** The session that the remote will report is an empty one, which a trial or a discard has begun. */
   readonly trialBeganSession: boolean;
   /** The bridge is replacing a sound connection by choice. */
   readonly isChanging: boolean;
@@ -182,7 +182,6 @@ function failed(state: OpeningState, end: ConnectionEnd['kind'], mayWait: boolea
 
 function accepted(state: OpeningState, present: boolean, isOurs: boolean, nowMs: number): OpeningState {
   const { index, proven, discard } = state;
-  const { version, cleanStart } = state.forms[index];
   const isSettled = limitsOf(state) !== null || (index === proven?.index && isFresh(proven.atMs, nowMs));
   if (state.usesStandIn || (state.isDoubtful && state.passed !== index && !isSettled)) {
     const trialBeganSession = state.usesStandIn ? state.trialBeganSession : state.trialBeganSession || !present;
@@ -194,8 +193,9 @@ function accepted(state: OpeningState, present: boolean, isOurs: boolean, nowMs:
   const next = { ...state, proven: isKnown ? proven : { index, atMs: nowMs }, weight: 0, refusedRounds: 0 };
   const hasSession = present && !state.trialBeganSession;
   if (discard === 'due' && hasSession) return { ...next, discard: 'found', terms: null };
-  // Before MQTT 5, a session that begins clean also ends with its connection.
-  if (discard === 'found' && version < 5 && !cleanStart) return { ...next, discard: 'done', terms: null };
+  // A session that begins clean ends with its connection, before MQTT 5 and at NanoMQ.
+  if (discard === 'found' && !state.forms[index].cleanStart)
+    return { ...next, discard: 'done', trialBeganSession: true, terms: null };
   const terms = termsOf(state, hasSession && isOurs);
   const hasSkipped = isSettled && index > 0;
   return { ...next, hasSkipped, passed: null, discard: 'done', trialBeganSession: false, isChanging: false, terms };
