@@ -75,7 +75,7 @@ export interface HttpSettings {
   /** Maximum concurrent requests, excluding event streams; further ones wait. 0 = no limit. */
   readonly maxRequests: number;
   readonly authType: 'basic' | 'jwt' | 'no_auth';
-  /** If empty with authType basic, only loopback may be bound, and every caller is admin unless `needsLogin`. */
+  /** If empty with authType basic, only loopback may be bound, and nobody needs a login unless `needsLogin`. */
   readonly users: readonly WebUser[];
   readonly needsLogin?: boolean;
   readonly jwt: JwtSettings | null;
@@ -307,6 +307,8 @@ export interface ClusterControl {
   isStalled(): boolean;
   /** Whether a successor would find the accounts and kept changes as they are now. Never rejects. */
   settle(): Promise<boolean>;
+  /** A standby finds out whom the owner lets in now. Never rejects. */
+  followOwner(): Promise<void>;
   view(): ClusterView;
   /** Asks the owner to make way; null = for any standby. */
   handOver(to: string | null): Promise<{ readonly successor: string } | { readonly refused: string }>;
@@ -350,6 +352,8 @@ export interface ConsoleOptions {
   httpsContext(tls: TlsServerOptions): Promise<HttpsContext>;
   /** The certificates named in the configuration; absent = not inspected. */
   readonly certificates?: () => readonly CertificateView[];
+  /** Shows a line to the person who has started the gateway. It holds a secret, so it is not for the log. */
+  readonly print?: (line: string) => void;
   /** Folder of the control socket; absent or null = no socket. */
   readonly controlFolder?: string | null;
   /** Calls back for each account change made over MQTT; absent if there can be none. */

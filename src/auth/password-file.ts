@@ -3,7 +3,7 @@
 // with # in the first column. As in mosquitto, lines without a colon, including blank ones, are skipped.
 
 import { asItLooks } from '../base/text/user-text.ts';
-import { missingPackage, type PasswordHash, parseHash } from '../formats/password-hash.ts';
+import { FOREIGN_HASH, looksForeign, missingPackage, type PasswordHash, parseHash } from '../formats/password-hash.ts';
 import { lineError, readTextFile, type TextFile, trim } from './text-file.ts';
 
 export interface PasswordEntry {
@@ -39,8 +39,11 @@ export function parsePasswordFile(file: TextFile): PasswordFile {
     if (encoded === '') throw lineError(file.path, line, 'no password hash');
     if (Buffer.byteLength(name) > LONGEST_NAME_BYTES) throw lineError(file.path, line, 'the user name is too long');
     const hash = parseHash(encoded);
-    if (typeof hash === 'string')
-      throw lineError(file.path, line, encoded.startsWith('$') ? hash : `${hash}; ${PLAIN}`);
+    if (typeof hash === 'string') {
+      // Some hashes contain colons.
+      const isForeign = [encoded, trim(text.slice(text.indexOf(':') + 1))].some(looksForeign);
+      throw lineError(file.path, line, isForeign ? FOREIGN_HASH : encoded.startsWith('$') ? hash : `${hash}; ${PLAIN}`);
+    }
     const twin = users.get(name);
     if (twin !== undefined) throw lineError(file.path, line, `duplicate of the user on line ${twin.line}`);
     users.set(name, { hash, line });

@@ -1,5 +1,6 @@
 // `tidegate check [-c FILE] [--set key=value] [--print|--files]`: validates a configuration. Can also print the
-// effective one, or its files. Opens no port and starts nothing. Exit codes: 0 valid (even with warnings), 78 invalid.
+// effective one, or its files. Opens no port and starts nothing. Exit codes: 0 valid (even with warnings), 78 if it is
+// invalid or a start would fail.
 import { accessSync, constants } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { type Command, Option } from 'commander';
@@ -35,14 +36,19 @@ export interface CheckPlace {
   readonly ask?: Ask;
 }
 
+/** EX_CONFIG of sysexits.h, as from a start. */
+const INVALID = 78;
+/** The keys whose files stop a start if the service cannot use them. Other parts only fail themselves. */
+const NEEDED_TO_START = /^(?:configuration|auth|listeners|http_server|proxy|persistence|log|plugins)\b/;
+
 export function thisProcess(): CheckPlace {
   const cwd = process.cwd();
   const startProblem = async (loaded: Loaded, folder: string): Promise<string | null> => {
-    const dry = await import('../gateway/manage/dry-start.ts');
-    if (folder === cwd) return dry.startProblem(loaded);
+    const { whyNoFirstStart } = await import('../gateway/features/changes/preflight.ts');
+    if (folder === cwd) return whyNoFirstStart(loaded);
     // The parts look for files from the working directory of the process.
     process.chdir(folder);
-    return dry.startProblem(loaded).finally(() => process.chdir(cwd));
+    return whyNoFirstStart(loaded).finally(() => process.chdir(cwd));
   };
   return { env: process.env, cwd, startProblem, ask: askSystem };
 }
@@ -59,16 +65,27 @@ export async function check(
   await checkPolicies(loaded.config);
   const { cwd, denied } = place.ask ? await serviceView(place.ask, loaded, place.cwd) : { cwd: place.cwd, denied: [] };
   const missing = unreadable(loaded, source, cwd);
-  for (const { key, problem, advice } of denied)
-    missing.push({ at: wholeFile(loaded), key, message: `${problem}; ${advice}` });
-  const warnings = [...loaded.warnings, ...skipped, ...missing, ...(await installationWarnings(loaded.config))];
+  const closed = denied.map(({ key, problem, advice }) => ({
+    at: wholeFile(loaded),
+    key,
+    message: `${problem}; ${advice}`,
+  }));
+  const warnings = [
+    ...loaded.warnings,
+    ...skipped,
+    ...missing,
+    ...closed,
+    ...(await installationWarnings(loaded, cwd)),
+  ];
   warnings.push(...expiryWarnings(loaded, cwd).map((warning) => ({ at: wholeFile(loaded), ...warning })));
-  // A start would stop at the first file that is missing.
-  const failure = missing.length === 0 ? await place.startProblem?.(loaded, cwd) : null;
-  if (failure) warnings.push({ at: wholeFile(loaded), key: 'a start would fail', message: failure });
+  const failure =
+    (await place.startProblem?.(loaded, cwd)) ?? closed.find(({ key }) => NEEDED_TO_START.test(key))?.message;
   for (const one of warnings) io.stderr.write(`${formatProblem(one)} (warning)\n`);
+  if (failure)
+    io.stderr.write(`${formatProblem({ at: wholeFile(loaded), key: 'a start would fail', message: failure })}\n`);
   if (options.print) io.stdout.write(`${JSON.stringify(withUnits(ROOT, loaded.masked, true), null, 2)}\n`);
   else if (options.files) io.stdout.write(fileLines(loaded));
+  else if (failure) return INVALID;
   else io.stdout.write(`${loaded.file ?? 'built-in defaults'}: ok${count(warnings.length)}\n`);
   return 0;
 }
@@ -91,7 +108,7 @@ function wholeFile({ file }: Loaded): Problem['at'] {
   return { file: file ?? 'configuration', line: 0, column: 0 };
 }
 
-/** Only a warning: the gateway may run elsewhere. */
+/** Names every file with its line; a start stops at the first that it needs. */
 function unreadable(loaded: Loaded, source: BlockNode, cwd: string): Problem[] {
   const { tree, files } = loaded;
   const named = namedFiles(tree).filter((one) => one.isUsed && (isRead(one) || one.use === 'code'));
@@ -112,7 +129,10 @@ export function registerCheck(program: Command, context: Context): void {
     .description('validate a configuration; nothing is started')
     .option('--print', 'show the effective configuration as JSON, secrets masked')
     .addOption(new Option('--files', 'list its files: use, key and path, separated by tabs').conflicts('print'))
-    .addHelpText('after', '\nExit codes: 0 valid, 78 not valid.')
+    .addHelpText(
+      'after',
+      '\nExit codes: 0 valid, 78 not valid or a start would fail. --print and --files need only a valid file.',
+    )
     .action(async (options: CheckOptions) => {
       context.exit(await check(options, context.io, thisProcess()));
     });

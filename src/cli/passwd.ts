@@ -12,7 +12,7 @@ import { replaceFile } from '../base/system/replace-file.ts';
 import { systemErrorText } from '../base/system/system-error.ts';
 import { decodeText, HAS_NUL } from '../base/text/user-text.ts';
 import { HASH_FORMATS, type HashFormat, MOST_ITERATIONS, PBKDF2 } from '../formats/hash-formats.ts';
-import { looksHashed, missingPackage, parseHash } from '../formats/password-hash.ts';
+import { FOREIGN_HASH, looksForeign, looksHashed, missingPackage, parseHash } from '../formats/password-hash.ts';
 import type { Context, Io } from './command.ts';
 import { askPassword } from './secret.ts';
 import { serviceUser, shareWithService } from './service.ts';
@@ -204,7 +204,7 @@ async function hashOf({ hash, iterations }: PasswdOptions, password: Uint8Array)
   return hash.create(password, iterations ?? undefined);
 }
 
-/** Hashes every plaintext password; hashes, even damaged ones, are left unchanged. */
+/** Hashes every plaintext password; hashes, even damaged or foreign ones, are left unchanged. */
 async function upgrade(content: Content, options: PasswdOptions, io: Io): Promise<string> {
   const lines = content.text.split('\n');
   let count = 0;
@@ -219,6 +219,11 @@ async function upgrade(content: Content, options: PasswdOptions, io: Io): Promis
     // A plaintext password may contain colons: take everything after the first.
     const password = trim(lines[i].slice(entry.head.length));
     if (password === '') throw failed(`${options.file}:${i + 1}: no password`);
+    if ([entry.field, password].some(looksForeign)) {
+      const user = Buffer.from(entry.user, 'latin1').toString();
+      io.stderr.write(`${options.file}:${i + 1}: ${user} is left as it is: ${FOREIGN_HASH}\n`);
+      continue;
+    }
     const end = lines[i].endsWith('\r') ? '\r' : '';
     lines[i] = entry.head + (await hashOf(options, Buffer.from(password, 'latin1'))) + end;
     count++;

@@ -191,7 +191,7 @@ export async function start(options: StartOptions, io: Io, parts: StartParts): P
     const logger = await openLogger(loaded.config.log, io, parts);
     signals.logger = logger;
     try {
-      return await run(loaded, parts, { logger, signals, systemd, load, fallback });
+      return await run(loaded, parts, { io, logger, signals, systemd, load, fallback });
     } finally {
       signals.onHangup(null);
       logger.flush();
@@ -228,6 +228,7 @@ function firstLook({ config }: StartOptions, { cwd }: StartParts, load: LoadKept
 type Ending = number | Error;
 
 interface Running {
+  readonly io: Io;
   readonly logger: Logger;
   readonly signals: Signals;
   readonly systemd: Systemd | null;
@@ -237,7 +238,7 @@ interface Running {
 
 /** Returns the exit code. Throws if the gateway cannot start, or if the trial of its start fails. */
 async function run(loaded: Loaded, parts: StartParts, running: Running): Promise<number> {
-  const { logger, signals, systemd, load, fallback } = running;
+  const { io, logger, signals, systemd, load, fallback } = running;
   let end: (how: Ending) => void = () => {};
   const ended = new Promise<Ending>((resolve) => {
     end = resolve;
@@ -270,6 +271,7 @@ async function run(loaded: Loaded, parts: StartParts, running: Running): Promise
       fail: (reason) => end(new Error(reason)),
     },
     relog: (log) => logger.setLevel(log.level),
+    print: (line) => io.stderr.write(`${line}\n`),
     logProblem: () => logger.problem?.() ?? null,
     controlFolder: parts.uid === undefined ? null : runFolder(parts.env, parts.uid),
   });
@@ -327,7 +329,7 @@ async function runUntil(ended: Promise<Ending>, gateway: RunnableGateway, { tidy
 export function configOptions(command: Command): Command {
   command
     .option('-c, --config <file>', 'configuration file (.conf, .hocon, .json or .toml)')
-    .option('--set <key=value>', 'set one key, literally or to a list in JSON; may be repeated', collect, [])
+    .option('--set <key=value>', 'set one key: literally, to a list in JSON, or to null; may be repeated', collect, [])
     .option('--nanomq-defaults', "use NanoMQ's defaults (listen on every address) and its NANOMQ_* variables");
   return nanomqOptions(command).hook('preAction', () => {
     for (const set of command.opts<{ set: string[] }>().set)

@@ -160,6 +160,8 @@ export interface LoadOptions {
   readonly file?: string;
   /** The configuration text, instead of a file; includes are not allowed. */
   readonly text?: { readonly text: string; readonly dialect: 'hocon' | 'toml' };
+  /** The gateway itself has stored `text`, perhaps with an earlier release. */
+  readonly isStored?: boolean;
   /** Text to use in place of tidegate.d/50-console.conf; "" = as if that file did not exist. */
   readonly kept?: string;
   /** Of an earlier load: the files are taken as they were then. */

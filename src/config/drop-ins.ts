@@ -5,15 +5,13 @@ import { basename, dirname, join } from 'node:path';
 import { GatewayError } from '../base/errors.ts';
 import type { KeptLeaf } from './locks.ts';
 import { change } from './nanomq/tidy.ts';
-import { fileError, isToml, type Problem } from './problem.ts';
+import { fileError, isToml, KEPT_NAME, type Problem } from './problem.ts';
 import type { DiskSnapshot } from './snapshot.ts';
 import { type BlockNode, blockNode, type Node } from './text/node.ts';
 import type { Raw, RawBlock } from './text/raw.ts';
 
 /** Beside the main file. */
 export const FOLDER = 'tidegate.d';
-/** Written by the gateway for persistent changes; files that sort later override it. */
-export const KEPT_NAME = '50-console.conf';
 /** The gateway's record of changes that are not confirmed. It is hidden, so that it is not read as a drop-in. */
 export const RECORD_NAME = '.previous.json';
 const ORPHANS = {

@@ -103,7 +103,7 @@ function isPrinted(fields: BlockKeys, block: Values, sink: Sink): boolean {
 function report(block: Values, name: string, unmet: Condition, inner: readonly string[], sink: Sink): void {
   const keys = inner.length === 0 ? '' : ` (${inner.slice(0, 8).join(', ')}${inner.length > 8 ? ' ...' : ''})`;
   const message = `has no effect ${unmet.unmet}${keys}${unmet.advice === undefined ? '' : `: ${unmet.advice}`}`;
-  if (unmet.weight === 'error') sink.refuse(block, name, message);
+  if (unmet.weight === 'error') sink.refuseUnlessStored(block, name, message);
   else if (unmet.weight === 'needless') sink.needless(sink.at(block, name), sink.path(block, name));
   else if (unmet.weight === 'access') sink.expose(block, name, message);
   else sink.doubt(block, name, message);

@@ -10,16 +10,7 @@ import { readBounded } from '../base/system/regular-file.ts';
 import { decodeFile, plainLines, type Syntax, TextError } from '../base/text/user-text.ts';
 import { buildConfig } from './build/build.ts';
 import type { Config, Loaded, LoadOptions, Tree } from './config.ts';
-import {
-  dropInNames,
-  FOLDER,
-  KEPT_NAME,
-  rawLeaves,
-  rawOf,
-  removeRaw,
-  unreadFiles,
-  withoutOrphans,
-} from './drop-ins.ts';
+import { dropInNames, FOLDER, rawLeaves, rawOf, removeRaw, unreadFiles, withoutOrphans } from './drop-ins.ts';
 import { checkEffects } from './effects.ts';
 import { refuseForeign } from './foreign.ts';
 import { loginLeftovers } from './kept-logins.ts';
@@ -33,7 +24,7 @@ import { adaptNanomq } from './nanomq/nanomq.ts';
 import { refusedRules, withoutBlocks } from './nanomq/refused-rules.ts';
 import { overriddenWarnings } from './overridden.ts';
 import { applyOverrides } from './overrides.ts';
-import { ConfigError, fileError, type Position, type Problem, syntaxError } from './problem.ts';
+import { ConfigError, fileError, KEPT_NAME, type Position, type Problem, syntaxError } from './problem.ts';
 import { resetWarnings, withResetHint } from './resets.ts';
 import { type CheckedRoot, ROOT } from './schema/schema.ts';
 import { DEFAULTS, Sink } from './sink.ts';
@@ -134,6 +125,7 @@ function assemble(options: LoadOptions, snapshot: DiskSnapshot, assembly: Assemb
   const { env = {}, set = [], cwd = process.cwd(), nanomqDefaults = false } = options;
   const files: string[] = [];
   const sink = new Sink();
+  if (options.isStored) sink.isStored = ({ line }) => line > 0;
   const source = options.text ?? mainFileOf(options, snapshot);
   const main = typeof source === 'string' ? source : null;
   const complete: Completion = (written, notes) => {

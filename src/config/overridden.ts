@@ -3,10 +3,11 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import type { Loaded } from './config.ts';
-import { FOLDER, KEPT_NAME } from './drop-ins.ts';
+import { FOLDER } from './drop-ins.ts';
 import { parsedAt } from './guards.ts';
 import { type KeptLeaf, type KeptSides, unsetCommand } from './locks.ts';
 import type { Problem } from './problem.ts';
+import { KEPT_NAME } from './problem.ts';
 import { formatPath, isNull, nodeAt } from './text/node.ts';
 
 export function overriddenWarnings(leaves: readonly KeptLeaf[], { files, kept }: KeptSides): Problem[] {

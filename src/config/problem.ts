@@ -21,8 +21,17 @@ export interface Problem {
   readonly access?: true;
   /** A warning about a block that is switched off and incomplete, so that its name may be misspelt. */
   readonly incomplete?: true;
+  /** A warning that would be an error, if the value were not stored data. A change must not add one. */
+  readonly tolerated?: true;
   /** A warning about a kept change: it overrides a value of the files, or a lock has not settled it. */
   readonly kept?: 'overridden' | 'unsettled';
+}
+
+/** The file of tidegate.d that the gateway writes for kept changes; files that sort later override it. */
+export const KEPT_NAME = '50-console.conf';
+
+export function isKept({ file }: Position): boolean {
+  return file.endsWith(KEPT_NAME);
 }
 
 export function isToml(file: string): boolean {

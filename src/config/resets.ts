@@ -9,9 +9,9 @@
 //
 // A reset can also remove more than its writer had in mind, such as the access rules beside the users. It then gets a
 // warning that names what is gone; `matters()` decides which keys are worth naming.
-import { KEPT_NAME } from './drop-ins.ts';
+
 import { admitsNoMore, decidesAccess, guardOf, parsedAt } from './guards.ts';
-import { ConfigError, type Position, type Problem } from './problem.ts';
+import { ConfigError, isKept, type Problem } from './problem.ts';
 import { SECRET_HEADER } from './schema/listeners.ts';
 import { ACCESS } from './sink.ts';
 import { Assembly } from './text/assembly.ts';
@@ -54,10 +54,6 @@ export function resetWarnings(tree: BlockNode, assembly: Assembly, read: (other:
     if (error instanceof ConfigError) return [];
     throw error;
   }
-}
-
-function isKept({ file }: Position): boolean {
-  return file.endsWith(KEPT_NAME);
 }
 
 function listed(keys: readonly string[]): string {

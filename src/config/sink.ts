@@ -1,7 +1,7 @@
 // Collects configuration problems and tracks the source position of checked blocks. Made by load.ts and documents.ts;
 // filled by config/schema/keys.ts, config/schema/blocks.ts and build*.ts.
 
-import type { Position, Problem } from './problem.ts';
+import { isKept, type Position, type Problem } from './problem.ts';
 import { type BlockNode, isNull, joinPath, type Member } from './text/node.ts';
 
 /** The position of default values. */
@@ -21,6 +21,8 @@ export class Sink {
   readonly warnings: Problem[] = [];
   /** Whether the environment sets this variable. */
   hasVariable: (name: string) => boolean = () => false;
+  /** Whether the gateway itself has stored what stands there. */
+  isStored: (at: Position) => boolean = isKept;
   /** Count of discarded problems and warnings. */
   private more = 0;
   private readonly needlessKeys: { at: Position; key: string }[] = [];
@@ -32,9 +34,19 @@ export class Sink {
     return undefined;
   }
 
-  warn(at: Position, key: string, message: string, kind?: Pick<Problem, 'access' | 'incomplete'>): void {
+  warn(at: Position, key: string, message: string, kind?: Pick<Problem, 'access' | 'incomplete' | 'tolerated'>): void {
     if (this.warnings.length < MAX_TOLD) this.warnings.push({ at, key, message, ...kind });
     else this.more++;
+  }
+
+  /**
+   * A problem with something that works, but hardly as its writer expects. An earlier release may have accepted and
+   * stored it. Stored data keeps its meaning, so there it is a warning.
+   * @param cause the value that decides, if it does not stand at `at`
+   */
+  mistake(at: Position, key: string, message: string, cause = at): void {
+    if (this.isStored(cause)) this.warn(at, key, message, { ...ACCESS, tolerated: true });
+    else this.problem(at, key, message);
   }
 
   /** Returns a function that discards all that has been reported since this call. */
@@ -117,6 +129,11 @@ export class Sink {
   /** A problem with a key of a checked block. */
   refuse(value: object, key: string, message: string): void {
     this.problem(this.at(value, key), this.path(value, key), message);
+  }
+
+  /** Like mistake(), for a key of a checked block. @param cause another key of that block */
+  refuseUnlessStored(value: object, key: string, message: string, cause = key): void {
+    this.mistake(this.at(value, key), this.path(value, key), message, this.at(value, cause));
   }
 
   doubt(value: object, key: string, message: string): void {

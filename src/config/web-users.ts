@@ -1,7 +1,7 @@
 // Console and REST API users: http_server.username and http_server.users as one list, and who gets in if it is empty.
 // Pure: problems go to the sink and never echo a password. Only the format of a hash is checked here; gateway/ verifies
 // it.
-import { looksHashed, parseHash } from '../formats/password-hash.ts';
+import { looksForeign, looksHashed, parseHash } from '../formats/password-hash.ts';
 import type { Config, WebUserConfig } from './config.ts';
 import type { ListenerConfig } from './listeners.ts';
 import type { HTTP_SERVER } from './schema/http-server.ts';
@@ -12,6 +12,8 @@ type HttpKeys = NonNullable<ValueOf<typeof HTTP_SERVER>>;
 
 /** Maximum characters in a name or password accepted by Basic credentials and the login page. */
 const LONGEST = 512;
+
+const FOREIGN = 'looks like a hash of another program, but this text itself is the password';
 
 /** Rejects names that Basic credentials cannot carry (RFC 7617 section 2) or that cannot be typed. */
 function wrongName(name: string): string | null {
@@ -36,6 +38,7 @@ export function buildWebUsers(http: HttpKeys, sink: Sink): WebUserConfig[] {
   if (username !== null && password !== null) {
     const wrong = password === '' ? null : wrongPassword(password);
     if (wrong !== null) sink.refuse(http, 'password', wrong);
+    if (looksForeign(password)) sink.expose(http, 'password', FOREIGN);
     users.push({ username, password, role: 'admin', source: sink.at(http, 'password') });
   }
   for (const [name, user] of http.users) {
@@ -43,6 +46,7 @@ export function buildWebUsers(http: HttpKeys, sink: Sink): WebUserConfig[] {
     if (badName !== null) sink.refuse(user, 'role', badName);
     const badPassword = wrongPassword(user.password);
     if (badPassword !== null) sink.refuse(user, 'password', badPassword);
+    if (looksForeign(user.password)) sink.expose(user, 'password', FOREIGN);
     const source = sink.at(user, 'password');
     if (user.enable) users.push({ username: name, password: user.password, role: user.role, source });
   }
@@ -50,8 +54,8 @@ export function buildWebUsers(http: HttpKeys, sink: Sink): WebUserConfig[] {
 }
 
 /**
- * Whether a console without users must admit nobody. An admin reads and publishes every topic, so the console is open
- * to all local processes only while MQTT gives them as much.
+ * Whether a console without users must admit nobody. An operator reads and publishes every topic, so the console is
+ * open to all local processes only while MQTT gives them as much.
  */
 export function needsLogin({ httpServer, listeners, auth }: Config): boolean {
   const hasRights = (auth.acl ?? auth.aclFile ?? auth.dynamicSecurity ?? auth.httpAuth?.aclReq ?? null) !== null;

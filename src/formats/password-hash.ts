@@ -20,6 +20,25 @@ export function looksHashed(text: string): boolean {
   return hashFormatOf(text) !== undefined || text.startsWith('$argon2');
 }
 
+/** How other programs write hashes. Each ends in a digest of at least 128 bits. */
+const FOREIGN: readonly RegExp[] = [
+  // crypt(3) and PHC strings: $2y$…, $apr1$…, $pbkdf2-sha256$…
+  /^\$[\w-]+\$\S*[\w+/.=-]{22}$/,
+  // A name and its fields: PBKDF2$sha512$… of Home Assistant, pbkdf2_sha256$… of Django, scrypt:…$… of Werkzeug.
+  /^[a-z][\w:-]*\$\S*[$:][\w+/.=-]{22,}$/i,
+  // LDAP and htpasswd: {SSHA}…
+  /^\{[\w.-]+\}\S{22,}$/,
+  // A bare digest in hexadecimal, also with the prefix of MySQL or PostgreSQL.
+  /^(?:\*|md5)?(?:[\da-f]{32}|[\da-f]{40}|[\da-f]{64}|[\da-f]{128})$/i,
+];
+
+/** Whether the text looks like a hash in a format that cannot be verified here. */
+export function looksForeign(text: string): boolean {
+  return !looksHashed(text) && FOREIGN.some((form) => form.test(text));
+}
+
+export const FOREIGN_HASH = 'this looks like a hash of another program; set a new password with `tidegate passwd`';
+
 /** Parses an encoded hash, or returns an error message that quotes no part of it. */
 export function parseHash(text: string): PasswordHash | string {
   const format = hashFormatOf(text);

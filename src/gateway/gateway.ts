@@ -51,6 +51,8 @@ export interface GatewayParts extends Pick<ChangesParts, 'fallback' | 'host'> {
   readonly load: LoadKept;
   /** Applies log settings that may change while running. */
   readonly relog: (log: LogConfig) => void;
+  /** Shows a line to the person who has started the gateway, and keeps it out of the log. */
+  readonly print?: (line: string) => void;
   /** Why log lines are being lost; null if they are not. */
   readonly logProblem?: () => string | null;
   /** Hooks of an embedding program; absent or null = none. */
@@ -93,7 +95,16 @@ export class Gateway implements Service {
     this.repeats = new RepeatedWarnings(tail?.wrap(budgeted) ?? budgeted, clock, REPEATED);
     const log = tail === null ? this.repeats.log : happenings.wrap(this.repeats.log);
     const { metrics, ledger, turn } = this;
-    const common = { clock, log, metrics, ledger, turn, pool: new BlockPool(), cluster: parts.cluster };
+    const common = {
+      clock,
+      log,
+      metrics,
+      ledger,
+      turn,
+      pool: new BlockPool(),
+      cluster: parts.cluster,
+      print: parts.print,
+    };
     turn.fenced = parts.cluster?.fenced ?? null;
     if (parts.loop !== undefined) turn.coalescer = new Coalescer(parts.loop, () => clock.mono());
     const ready = (): boolean => this.state === 'ready';

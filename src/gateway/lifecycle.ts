@@ -25,6 +25,8 @@ export interface Common {
   readonly ledger: Ledger;
   readonly turn: Turn;
   readonly pool: BlockPool;
+  /** See GatewayParts. */
+  readonly print?: (line: string) => void;
   /** Absent unless the broker is shared through PostgreSQL. */
   readonly cluster?: ClusterRole;
 }

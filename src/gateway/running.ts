@@ -11,11 +11,10 @@ import type { Timer } from '../base/clock.ts';
 import type { Cell } from '../base/metrics.ts';
 import { Mutex } from '../base/mutex.ts';
 import type { Config, Loaded } from '../config/config.ts';
-import { KEPT_NAME } from '../config/drop-ins.ts';
 import { same, valueAt } from '../config/keep.ts';
 import { unsetCommand } from '../config/locks.ts';
 import { outlivedWarnings } from '../config/overridden.ts';
-import { ConfigError, formatProblem, type Problem, problemText } from '../config/problem.ts';
+import { ConfigError, formatProblem, KEPT_NAME, type Problem, problemText } from '../config/problem.ts';
 import { type Change, changedKeys, diffConfig } from '../config/reload.ts';
 import type { BlockNode } from '../config/text/node.ts';
 import type { ConfigChanges } from './features/changes/changes.ts';
@@ -201,6 +200,7 @@ export class RunningConfig implements Editor {
    */
   read(set: Revision['set'], wanted: Revision['edits'], pendingText = this.revision.pendingText): Revision {
     const beforeEdits = this.parts.load(overridesOf(set), pendingText);
+    refuseNewMistakes(this.revision.beforeEdits, beforeEdits);
     const edits = wanted.filter(({ path }) =>
       same(valueAt(this.revision.beforeEdits.tree, path), valueAt(beforeEdits.tree, path)),
     );
@@ -318,6 +318,14 @@ export class RunningConfig implements Editor {
     this.parts.metrics.cell(RELOADS, { outcome }).value++;
     this.ok.value = outcome === 'applied' ? 1 : 0;
   }
+}
+
+/** What is tolerated in kept changes because it was stored earlier must not be stored now. Throws ConfigError. */
+function refuseNewMistakes(before: Loaded, after: Loaded): void {
+  const mistakesOf = ({ warnings }: Loaded): Problem[] => warnings.filter(({ tolerated }) => tolerated);
+  const known = mistakesOf(before.insteadOf ?? before).map(problemText);
+  const added = mistakesOf(after).filter((one) => !known.includes(problemText(one)));
+  if (added.length > 0) throw new ConfigError(added);
 }
 
 /** Only a reload says which values of the files are overridden: a request that sets a key means to override it. */

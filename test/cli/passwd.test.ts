@@ -70,6 +70,24 @@ describe('passwd', () => {
     expect(text()).toBe(before);
   });
 
+  it.each([
+    `PBKDF2$sha512$100000$c2FsdHNhbHQ=$${'Ab+/'.repeat(21)}Ab==`,
+    `$2y$10$${'aB.3/'.repeat(10)}abc`,
+    `$apr1$saltsalt$${'a'.repeat(22)}`,
+    `pbkdf2_sha256$600000$salt$${'Q'.repeat(43)}=`,
+    `scrypt:32768:8:1$salt$${'0f'.repeat(64)}`,
+    `SCRAM-SHA-1$4096:c2FsdA==$${'Q'.repeat(27)}=:${'Q'.repeat(27)}=`,
+    `{SHA}${'Q'.repeat(27)}=`,
+    '0f'.repeat(32),
+  ])('-U leaves the foreign hash %s alone, and names its user', async (hash) => {
+    folder.put('pw', `ann:${hash}\nbob:$uper$ecret\n`);
+    const io = fakeIo();
+    expect(await tool(['-U', folder.at('pw')], '', io)).toBe(0);
+    expect(io.stderr.text()).toMatch(/:1: ann is left as it is: .*another program/);
+    expect(text().split('\n')).toEqual([`ann:${hash}`, expect.stringMatching(`^bob:${HASH}$`), '']);
+    await expect(loadPasswordFile(folder.at('pw'))).rejects.toThrow('another program');
+  });
+
   it('creates a file that only its owner can read', async () => {
     expect(await tool(['-c', '-b', folder.at('pw'), 'ann', 'a b$c:d'])).toBe(0);
     expect(await tool(['-b', folder.at('pw'), 'bob', 'pässwörd'])).toBe(0);

@@ -7,10 +7,11 @@ import { runCli } from '../../src/cli/cli.ts';
 import { Site } from '../gateway/site.ts';
 import { fakeIo } from '../harness/io.ts';
 
-async function run(command: string, conf: string) {
+async function run(command: string, conf: string, more: Record<string, string> = {}) {
   const [site, io] = [new Site(), fakeIo()];
   onTestFinished(() => site.remove());
   site.write('junk', 'junk');
+  for (const [name, text] of Object.entries(more)) site.write(name, text);
   const file = site.write('site.conf', `listeners.tcp.bind = "127.0.0.1:0"\n${conf}`);
   const code = await runCli([...command.split(' '), '-c', file], io);
   return { code, text: io.stdout.text() + io.stderr.text(), files: readdirSync(site.folder).sort() };
@@ -22,14 +23,40 @@ test.for([
   ['auth.jwt.keyfile = "{dir}/junk"', /a start would fail: .*(junk|key)/],
   ['listeners.ssl { bind = "127.0.0.1:0", keyfile = "{dir}/junk", certfile = "{dir}/junk" }', /would fail: .*junk/],
   ['webhook { url = "https://127.0.0.1:1", tls.ciphers = NONSENSE }', /a start would fail: .*cipher/],
-] as const)('%s is a warning of check and a failure of doctor', async ([conf, why]) => {
-  expect(await run('check', conf)).toMatchObject({ code: 0, text: expect.stringMatching(why) });
+  ['auth.password_file = "{dir}/none"', /none/],
+  ['persistence.path = "{dir}/junk/a.db"', /junk/],
+] as const)('%s fails check and doctor', async ([conf, why]) => {
+  expect(await run('check', conf)).toMatchObject({ code: 78, text: expect.stringMatching(why) });
   expect(await run('doctor --no-peers', conf)).toMatchObject({ code: 1, text: expect.stringMatching(why) });
 });
 
-test('check names a missing file of any block once, with its line', async () => {
+test.for([
+  ['auth.acl_file = "{dir}/acl"', { acl: Buffer.from('topic read a\n', 'utf16le').toString('latin1') }, /UTF-16/],
+  ['auth.password_file = "{dir}/pw"', { pw: `a:PBKDF2$sha512$100000$c2FsdA==$${'A'.repeat(86)}==` }, /another program/],
+  ['plugins = [a.mjs]', { 'a.mjs': 'export default (' }, /a start would fail: .*plugins/],
+] as const)('check fails for the contents of %s', async ([conf, files, why]) => {
+  const { code, text } = await run('check', conf, files);
+  expect([code, text]).toEqual([78, expect.stringMatching(why)]);
+  expect(text).not.toMatch(/: ok|passwd -U/);
+  expect((await run('check --files', conf, files)).code).toBe(0);
+});
+
+test('check names the accounts without a role beside an ACL file', async () => {
+  const book = {
+    clients: [{ username: 'bare' }, { username: 'own', roles: [{ rolename: 'r' }] }, { username: 'member' }],
+    groups: [{ groupname: 'g', roles: [{ rolename: 'r' }], clients: [{ username: 'member' }] }],
+    roles: [{ rolename: 'r', acls: [] }],
+  };
+  const files = { acl: 'topic read a', book: JSON.stringify(book) };
+  const accounts = 'auth.dynamic_security.file = "{dir}/book"';
+  const beside = await run('check', `${accounts}, auth.acl_file = "{dir}/acl"`, files);
+  expect([beside.code, beside.text]).toEqual([0, expect.stringMatching(/have no role.*: bare \(warning\)/)]);
+  expect((await run('check', accounts, files)).text).not.toContain('no role');
+});
+
+test('check names every missing file with its line', async () => {
   const { text } = await run('check', 'auth.scram_file = "/none/a"\nplugins = [none.mjs]');
-  expect(text).toMatch(/ok, 2 warnings\n.*:2:\d+: auth.scram_file: .* cannot be read.*\n.*:3:\d+: plugins: none.mjs/);
+  expect(text).toMatch(/:2:\d+: auth.scram_file: .* cannot be read.*\n.*:3:\d+: plugins: none.mjs/);
 });
 
 test('check writes nothing, binds nothing and connects to nothing', async () => {

@@ -216,15 +216,12 @@ describe('the schema', () => {
   });
 
   test('unknown keys in blocks that NanoMQ has are warned about', () => {
-    const text =
-      'mqtt.max_packt_size = 1MB\nlisteners.tcp { bind = "127.0.0.1:0", x = 1 }\nauth.y = 1\nlog.z = 1\nsqlite.v = 1\nwebhook { url = "http://h", w = 1 }';
+    const text = 'mqtt.max_packt_size = 1MB\nlog.z = 1\nsqlite.v = 1\nwebhook { url = "http://h", w = 1 }';
     expect(warnings(text).filter((w) => w.includes('unknown key'))).toEqual([
       '1:1 mqtt.max_packt_size: unknown key; did you mean max_packet_size? It has no effect',
-      '2:39 listeners.tcp.x: unknown key; it has no effect',
-      '3:1 auth.y: unknown key; it has no effect',
-      '4:1 log.z: unknown key; it has no effect',
-      '5:1 sqlite.v: unknown key; it has no effect',
-      '6:29 webhook.w: unknown key; it has no effect',
+      '2:1 log.z: unknown key; it has no effect',
+      '3:1 sqlite.v: unknown key; it has no effect',
+      '4:29 webhook.w: unknown key; it has no effect',
     ]);
   });
 

@@ -54,6 +54,24 @@ describe.skipIf(why !== null)(`a standby${why === null ? '' : ` (${why})`}`, { t
     await server.stop();
   });
 
+  test('refuses a console user whom the owner has removed, also during a trial and after its restart', async () => {
+    const admins = ['ann', 'bob', 'eve'].map((name) => `${name} { password = pw-${name}, role = admin }`);
+    const [a, b] = await pair('logins', '8s', `http_server { auth_type = basic, users { ${admins} } }`);
+    const status = async (node: TestNode, user: string, method: string, where: string, body?: unknown) =>
+      (await node.call(method, `/api/v4${where}`, body, `${user}:pw-${user}`)).status;
+    expect(await status(b, 'ann', 'GET', '/me')).toBe(200);
+    expect(await status(a, 'bob', 'DELETE', '/users/ann')).toBe(200);
+    expect(await status(b, 'ann', 'POST', '/cluster/handover')).toBe(401);
+    expect((await b.call('POST', '/api/v4/login', { username: 'ann', password: 'pw-ann' })).status).toBe(401);
+    expect(await status(a, 'bob', 'POST', '/config?confirm_within=5m', { values: { 'mqtt.max_qos': 1 } })).toBe(200);
+    expect(await status(a, 'bob', 'DELETE', '/users/eve')).toBe(200);
+    expect(await status(b, 'eve', 'GET', '/me')).toBe(401);
+    await b.process.kill();
+    await b.process.start();
+    const users = ['ann', 'eve', 'bob'];
+    expect(await Promise.all(users.map((user) => status(b, user, 'GET', '/me')))).toEqual([401, 401, 200]);
+  });
+
   test('goes on in a table where a frozen owner has stopped, and that owner repeats no row', async () => {
     const conf = `tables.taken_over { url = "${server.url}", commit_interval = 1s }
       rules.store { from = t, to_table = taken_over, set.n = payload }`;

@@ -77,12 +77,21 @@ export class TestNode {
     });
   }
 
-  /** Status 0 if it does not answer. */
-  async call(method: string, path: string, body?: unknown): Promise<{ status: number; body: Record<string, unknown> }> {
+  /** Status 0 if it does not answer. @param login "name:password" */
+  async call(
+    method: string,
+    path: string,
+    body?: unknown,
+    login?: string,
+  ): Promise<{ status: number; body: Record<string, unknown> }> {
     try {
       const response = await fetch(`http://127.0.0.1:${this.http}${path}`, {
         method,
-        headers: { 'content-type': 'application/json', connection: 'close' },
+        headers: {
+          'content-type': 'application/json',
+          connection: 'close',
+          ...(login && { authorization: `Basic ${btoa(login)}` }),
+        },
         body: body === undefined ? undefined : JSON.stringify(body),
         signal: AbortSignal.timeout(method === 'GET' ? 2000 : PATIENCE_MS),
       });

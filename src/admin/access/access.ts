@@ -60,7 +60,20 @@ export function isOpen(settings: HttpSettings): boolean {
   return settings.authType === 'no_auth' || (lacksUsers(settings) && settings.needsLogin !== true);
 }
 
+/** Null if the caller's role is enough. */
+export function refusalOfRole({ role, via }: Caller, needed: Role | 'public'): Answer | null {
+  if (needed === 'public' || ROLES.indexOf(role) >= ROLES.indexOf(needed)) return null;
+  const lack = phrase('roleNeeded', { role: needed });
+  return fail('role', via === 'open' ? `${lack}: ${PHRASES.firstUser}` : lack);
+}
+
 const PEPPER_BYTES = 32;
+const LINK_BYTES = 24;
+/** The gateway's own account, and root. */
+const LOCAL_ADMIN = { username: 'local', role: 'admin' } as const;
+
+/** Prefix of the credentials of a session that the link has opened. Like that of any token, it is not stored. */
+const BY_LINK = `${BY_TOKEN}link:`;
 
 /** Why a caller is turned away. */
 type Refusal = Answer<'anonymous' | 'credentials' | 'token' | 'origin' | 'tooMany'>;
@@ -77,6 +90,8 @@ export class WebAccess {
   private readonly failures: Cell;
   /** Binds a session to its credentials without storing them. */
   private pepper = randomBytes(PEPPER_BYTES);
+  /** The token of the link that logs in, if one has been issued. */
+  private link: string | null = null;
 
   constructor(settings: () => HttpSettings, clock: Clock, log: Log, metrics: Metrics, matchesHash?: MatchesHash) {
     this.settings = settings;
@@ -108,14 +123,21 @@ export class WebAccess {
     this.sessions.restore(sessions);
   }
 
+  /** A token that logs in as an admin, for as long as this process runs without users. Null if there are users. */
+  issueLink(): string | null {
+    if (lacksUsers(this.settings()) && isOpen(this.settings()))
+      this.link = randomBytes(LINK_BYTES).toString('base64url');
+    return this.link;
+  }
+
+  private isLink(token: string): boolean {
+    const settings = this.settings();
+    return this.link !== null && lacksUsers(settings) && isOpen(settings) && sameText(token, this.link);
+  }
+
   /** The caller of a request, or the refusal. `changes`: the request is a write. */
-  async admit(asking: RequestHead, needed: Role, changes: boolean): Promise<Caller | Refusal> {
-    if (changes && foreign(asking)) return crossOrigin(asking);
-    const caller = await this.identify(asking, changes);
-    if ('status' in caller) return caller;
-    return ROLES.indexOf(caller.role) >= ROLES.indexOf(needed)
-      ? caller
-      : fail('role', phrase('roleNeeded', { role: needed }));
+  async admit(asking: RequestHead, changes: boolean): Promise<Caller | Refusal> {
+    return changes && foreign(asking) ? crossOrigin(asking) : this.identify(asking, changes);
   }
 
   /** For writes that need no credentials (login); refuses cross-origin requests. */
@@ -155,6 +177,7 @@ export class WebAccess {
 
   /** Whether a user still has the credentials that something was opened with, or its token is still trusted. */
   private holds(username: string, credentials: string): boolean {
+    if (credentials.startsWith(BY_LINK)) return this.isLink(credentials.slice(BY_LINK.length));
     if (credentials.startsWith(BY_TOKEN)) return this.tokens.trusts(credentials, this.settings().jwt);
     const current = this.settings().users.find((user) => user.username === username);
     return current !== undefined && sameText(this.credentialsOf(current), credentials);
@@ -188,8 +211,8 @@ export class WebAccess {
     const settings = this.settings();
     const { authorization } = asking.headers;
     if (asking.signer !== undefined) return asking.signer;
-    if (asking.local === true) return { username: 'local', role: 'admin', via: 'socket' };
-    if (lacksUsers(settings)) return this.withoutUsers(asking, settings);
+    if (asking.local === true) return { ...LOCAL_ADMIN, via: 'socket' };
+    if (lacksUsers(settings)) return this.withoutUsers(asking, settings, changes);
     if (authorization === undefined) {
       const token = this.tokenOf(asking);
       const session = token === null ? null : this.fromSession(asking, token, changes);
@@ -207,10 +230,21 @@ export class WebAccess {
     return this.refused(asking, 'credentials', 'scheme');
   }
 
-  /** A web server on this machine would make its remote callers admins. A written no_auth says that it checks them. */
-  private withoutUsers(asking: RequestHead, settings: HttpSettings): Caller | Refusal {
-    if (isOpen(settings) && !isForwarded(asking.headers)) return this.openCaller(asking, settings);
-    return fail('anonymous', PHRASES.firstUser, '', this.challenge(asking));
+  /**
+   * An admin can send the gateway's secrets anywhere, so only the accounts that could read them anyway are admins. A
+   * web server on this machine would lend its account to remote callers; a written no_auth says that it checks them.
+   */
+  private async withoutUsers(asking: RequestHead, settings: HttpSettings, changes: boolean): Promise<Caller | Refusal> {
+    if (!isOpen(settings) || isForwarded(asking.headers))
+      return fail('anonymous', PHRASES.firstUser, '', this.challenge(asking));
+    const caller = this.openCaller(asking, settings);
+    if ('status' in caller) return caller;
+    const token = this.tokenOf(asking);
+    const session = token === null ? null : this.fromSession(asking, token, changes);
+    if (session !== null) return session;
+    const uid = (await asking.account?.()) ?? null;
+    if (uid === 0 || uid === process.geteuid?.()) return caller;
+    return { username: uid === null ? 'guest' : `uid ${uid}`, role: 'operator', via: 'open' };
   }
 
   /** Without credentials, Host must name this machine: another name that resolves to it indicates DNS rebinding. */
@@ -219,7 +253,7 @@ export class WebAccess {
       return fail('anonymous', undefined, '', this.challenge(asking));
     if (!isLoopback(hostName(asking.headers.host ?? '')))
       return fail('origin', 'the Host header names another machine');
-    return { username: 'local', role: 'admin', via: 'open' };
+    return { ...LOCAL_ADMIN, via: 'open' };
   }
 
   private async fromBasic(asking: RequestHead, value: string): Promise<Caller | Refusal> {
@@ -236,6 +270,8 @@ export class WebAccess {
     const { jwt } = this.settings();
     const waitSeconds = this.limiter.waitSeconds(asking.remote);
     if (waitSeconds > 0) return this.locked(waitSeconds);
+    if (this.isLink(token))
+      return { ...LOCAL_ADMIN, via: 'jwt', trust: BY_LINK + token, lifeMs: Number.POSITIVE_INFINITY };
     const owner = jwt === null ? null : await this.tokens.check(token, jwt);
     if (owner === null) return this.refused(asking, 'token', 'token');
     return { ...owner, via: 'jwt' };

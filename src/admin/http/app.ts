@@ -11,8 +11,10 @@ import { errorText } from '../../base/errors.ts';
 import { ownerOf } from '../../base/net/networks.ts';
 import { hasMoreValues, MOST_VALUES } from '../../base/text/json.ts';
 import { PHRASES } from '../../base/text/phrases.ts';
+import { refusalOfRole } from '../access/access.ts';
 import { UPLINK } from '../access/audit.ts';
 import { keysOfBody } from '../access/audit-keys.ts';
+import { accountOf } from '../access/local-account.ts';
 import type { Json } from '../admin.ts';
 import { type Answer, type ErrorId, fail, isObject } from './answer.ts';
 import { type BodyFault, bodyLimit, discardBody, parseJson, readBody } from './body.ts';
@@ -74,13 +76,18 @@ function isHost(header: string): boolean {
   return !/[\s/\\?#@%]/.test(header) && URL.canParse(`http://${header}`);
 }
 
-function askingOf({ socket, headers }: IncomingMessage, { locals, signers }: App): RequestHead {
+function askingOf({ socket, headers }: IncomingMessage, { locals, signers, accounts }: App): RequestHead {
   const secure = socket instanceof TLSSocket;
   const signer = signers.get(socket);
   if (signer !== undefined) return { headers, remote: UPLINK, secure, signer };
   if (locals.has(socket)) return { headers, remote: 'local', secure, local: true };
   const address = socket.remoteAddress ?? '';
-  return { headers, remote: address.startsWith('::ffff:') ? address.slice(7) : address, secure };
+  const account = async (): Promise<number | null> => {
+    const uid = accounts.get(socket) ?? (await accountOf(socket));
+    if (uid !== null) accounts.set(socket, uid);
+    return uid;
+  };
+  return { headers, remote: address.startsWith('::ffff:') ? address.slice(7) : address, secure, account };
 }
 
 /** Writes a response. HEAD gets only the headers (Node omits the body). */
@@ -116,6 +123,8 @@ export class App {
   private readonly streams: OpenStreams;
   /** Connections accepted on the control socket. */
   readonly locals = new WeakSet<Socket>();
+  /** The user ids that have been found for connections over loopback. */
+  readonly accounts = new WeakMap<Socket, number>();
   /** Connections that carry one signed request to a site, with its operator. */
   readonly signers = new WeakMap<Duplex, Caller>();
 
@@ -221,7 +230,9 @@ export class App {
         return;
       }
       caller = admitted;
-      answer = await this.answer(route, { params, asking, caller }, target, incoming, body, asked);
+      answer =
+        refusalOfRole(caller, route.role) ??
+        (await this.answer(route, { params, asking, caller }, target, incoming, body, asked));
     } catch (error) {
       answer = this.internal(error);
     } finally {
@@ -232,14 +243,16 @@ export class App {
       const keys = route.role === 'admin' ? keysOfBody(asked.body) : '';
       const call = [caller.username, asking.remote, route.method, target.path, answer.status, keys] as const;
       if (isDryRun(route, target, asked.body)) this.parts.audit.noteDryRun(...call);
-      else this.parts.audit.note(route.role === 'admin' ? 'setup' : 'use', ...call);
+      // Whoever may not make changes must not be able to push them out of the trail.
+      else this.parts.audit.note(route.role === 'admin' && caller.role === 'admin' ? 'setup' : 'use', ...call);
     }
     if (answer.stream !== undefined) this.streams.watch(outgoing, this.parts.access.ticket(asking, caller));
     this.finish(answer, incoming, outgoing, isChange);
   }
 
   private async admit(asking: RequestHead, route: ApiRoute): Promise<Caller | Answer<ErrorId>> {
-    if (route.role !== 'public') return this.parts.access.admit(asking, route.role, route.method !== 'GET');
+    if (route.role !== 'public' || route.method !== 'GET') await this.parts.cluster?.followOwner();
+    if (route.role !== 'public') return this.parts.access.admit(asking, route.method !== 'GET');
     // Logging in is a write too: a cross-origin page must not do it for the user.
     if (route.method !== 'GET') return this.parts.access.admitPublic(asking);
     return { username: '', role: 'viewer', via: 'open' };
@@ -300,7 +313,7 @@ export class App {
 
   /** Sends a wrong-method or unknown-path error, but only to callers who may see the API. */
   private async turnAway(answer: Answer<ErrorId>, incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
-    const admitted = await this.parts.access.admit(askingOf(incoming, this), 'viewer', false);
+    const admitted = await this.parts.access.admit(askingOf(incoming, this), false);
     this.finish('status' in admitted ? admitted : answer, incoming, outgoing);
   }
 

@@ -31,6 +31,8 @@ export interface RequestHead {
   readonly secure: boolean;
   /** It came over the control socket: from the gateway's user or root. */
   readonly local?: boolean;
+  /** The user id of the process that has sent it over loopback; null if the system does not say. */
+  readonly account?: () => Promise<number | null>;
   /** It came through the uplink of a site, and this operator's signature has been verified. */
   readonly signer?: Caller;
 }

@@ -12,6 +12,7 @@ import type { Service } from '../../base/service.ts';
 import type { HttpsContext, TlsServerOptions } from '../../transport/transport.ts';
 import { isOpen, WebAccess } from '../access/access.ts';
 import { Audit } from '../access/audit.ts';
+import { canNameAccounts } from '../access/local-account.ts';
 import { LoginFile } from '../access/stored-logins.ts';
 import type { ConsoleOptions, HttpSettings } from '../admin.ts';
 import { EventFeed } from '../event-feed.ts';
@@ -91,6 +92,9 @@ export class HttpServer implements Service {
       tls: settings.tls !== null,
       auth: isOpen(settings) ? 'none' : settings.authType,
     });
+    const token = canNameAccounts() ? null : this.access.issueLink();
+    const url = `${settings.tls === null ? 'http' : 'https'}://${this.address}`;
+    if (token !== null) this.options.print?.(`To use the console as an admin, open ${url}/#/login/${token}`);
   }
 
   /** Answers the request on a connection whose caller is known already. It needs no start(). */

@@ -83,7 +83,7 @@ export class MetricsServer implements Service {
       // Without users, refuse everyone.
       if (users.length === 0) return fail('anonymous');
       const asking = { headers: incoming.headers, remote: incoming.socket.remoteAddress ?? '', secure: false };
-      const caller = await this.access.admit(asking, 'viewer', false);
+      const caller = await this.access.admit(asking, false);
       if ('status' in caller) return caller;
     }
     return { status: 200, contentType: PROMETHEUS_TYPE, body: renderMetrics(this.options.metrics) };

@@ -24,7 +24,6 @@ import { systemErrorText } from '../../base/system/system-error.ts';
 import { decodeSecret, decodeText } from '../../base/text/user-text.ts';
 import type { HttpServerConfig, Loaded, WebUserConfig } from '../../config/config.ts';
 import { loadConfig } from '../../config/load.ts';
-import { needsLogin } from '../../config/web-users.ts';
 import { looksHashed } from '../../formats/password-hash.ts';
 import { Attempt } from '../../outbound/attempt.ts';
 import { openSocket, openUnixSocket } from '../../outbound/socket.ts';
@@ -134,8 +133,7 @@ function namesTarget({ url, user, password, passwordFile, token }: CtlOptions, e
 /** The control socket of the gateway that runs these files, if they hold no password with which to log in. */
 async function socketInsteadOfLogin({ config, files }: Loaded, env: Env): Promise<string | null> {
   const { httpServer: server } = config;
-  const isOpen = server?.authType === 'no_auth' || (server?.users.length === 0 && !needsLogin(config));
-  if (isOpen || configuredUser(server, null) !== undefined) return null;
+  if (server?.authType === 'no_auth' || configuredUser(server, null) !== undefined) return null;
   for (const { path, open, trusted } of await localGateways(env))
     if (
       open &&

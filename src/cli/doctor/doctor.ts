@@ -49,7 +49,7 @@ export async function doctor(
   const [configuration, access] = [new Findings('configuration'), new Findings('access')];
   // Errors in the other rules are reported below, since they would stop a start.
   const translated = await checkRules({ rules: config.rules.filter(({ source }) => source.origin !== undefined) });
-  const warnings = [...loaded.warnings, ...translated.warnings, ...(await installationWarnings(config))];
+  const warnings = [...loaded.warnings, ...translated.warnings, ...(await installationWarnings(loaded, cwd))];
   for (const warning of warnings)
     (warning.access ? access : configuration).warn(formatProblem(warning), 'see the file and line in the message');
   const files = checkFiles(loaded, view);

@@ -4,6 +4,7 @@
 import { isLoopback } from '../../base/net/networks.ts';
 import { hostOf } from '../../base/net/url.ts';
 import { PHRASES, phrase } from '../../base/text/phrases.ts';
+import { looksForeign, looksHashed } from '../../formats/password-hash.ts';
 import type { AclRule, AclWho, AuthConfig, HttpAuthConfig, JwtConfig, RemoteKeysConfig } from '../auth.ts';
 import { type ACL_RULE, AUTH, HTTP_AUTH, JWT, REMOTE_KEYS } from '../schema/auth.ts';
 import { effective, effectiveFields } from '../schema/effective.ts';
@@ -28,6 +29,7 @@ export function buildAuth(
   const jwt = buildJwt(root, sink);
   checkLdap(root, sink);
   checkGroupRules(root, sink);
+  warnOfHashes(auth, sink);
   // SCRAM sends no password.
   const hasPasswords =
     auth.password_file !== null ||
@@ -65,6 +67,14 @@ export function buildAuth(
   };
 }
 
+/** Whoever has seen such a hash could log in with it, and the user's real password is refused. */
+function warnOfHashes(auth: CheckedRoot['auth'], sink: Sink): void {
+  const names = auth.password.flatMap(([name, text]) => (looksHashed(text) || looksForeign(text) ? name : []));
+  if (names.length === 0) return;
+  const mend = 'hashes belong in auth.password_file';
+  sink.expose(auth, 'password', `what looks like a hash is itself the password of ${names.join(', ')}; ${mend}`);
+}
+
 /** The default of no_match is NanoMQ's, and allows. A file that reads as if it denied must say which it means. */
 function checkNoMatch(
   { auth, plugins }: CheckedRoot,
@@ -74,11 +84,12 @@ function checkNoMatch(
 ): void {
   if (rules !== null && !sink.written(auth, 'no_match') && onlyGrantsAtEnd(rules)) {
     const mend = 'write auth.no_match = deny, or allow if that is meant';
-    sink.problem(sink.at(auth, 'acl'), 'auth.no_match', `is missing, so all that no rule denies is allowed; ${mend}`);
+    const message = `is missing, so all that no rule denies is allowed; ${mend}`;
+    sink.mistake(sink.at(auth, 'acl'), 'auth.no_match', message, sink.at(auth.acl ?? auth, 'rules'));
   }
   const others = [auth.acl, auth.acl_file, auth.dynamic_security, auth.jwt, auth.http_auth?.acl_req, plugins[0]];
   if (auth.no_match === 'deny' && ![...others, ...listeners.map(({ aclFile }) => aclFile)].some(Boolean))
-    sink.refuse(auth, 'no_match', 'denies nothing without auth.acl; add the rules, or remove this key');
+    sink.refuseUnlessStored(auth, 'no_match', 'denies nothing without auth.acl; add the rules, or remove this key');
 }
 
 /** After the last denial, a grant changes nothing while no_match allows. One for everybody shows that this is meant. */
@@ -122,7 +133,8 @@ function buildJwt(root: CheckedRoot, sink: Sink): JwtConfig | null {
   }
   if (jwt.audience === null && (jwt.jwks_url !== null || jwt.issuer_discovery)) {
     const mend = 'write the claim aud of the tokens for this gateway, as in audience = "tidegate"';
-    sink.refuse(jwt, 'audience', `is missing, and these keys may sign the tokens of other services too; ${mend}`);
+    const message = `is missing, and these keys may sign the tokens of other services too; ${mend}`;
+    sink.refuseUnlessStored(jwt, 'audience', message, jwt.jwks_url === null ? 'issuer_discovery' : 'jwks_url');
   } else warnOfNoAudience(jwt, sink);
   return { ...effectiveFields(JWT, jwt), remote: buildRemoteKeys(jwt, sink) };
 }

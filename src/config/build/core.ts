@@ -88,7 +88,12 @@ export function buildHttpServer(root: CheckedRoot, sink: Sink): HttpServerConfig
     sink.refuse(http, 'jwt', 'auth_type = jwt needs jwt.public.keyfile');
   if (http.auth_type === 'jwt' && http.jwt !== null) warnOfNoAudience(http.jwt, sink);
   if (http.jwt !== null && users.length === 0 && !sink.written(http, 'auth_type'))
-    sink.refuse(http, 'auth_type', 'is missing, so no token would be asked for; write auth_type = jwt');
+    sink.refuseUnlessStored(
+      http,
+      'auth_type',
+      'is missing, so no token would be asked for; write auth_type = jwt',
+      'jwt',
+    );
   if (http.tls?.enable) checkAuthorities(http.tls, false, sink);
   const guarded = http.auth_type === 'jwt' || (http.auth_type === 'basic' && hasCredentials);
   const host = http.ip_addr === '*' ? '0.0.0.0' : http.ip_addr.replace(/^\[(.*)\]$/, '$1');

@@ -58,14 +58,14 @@ export function checkAuthorities(block: TlsKeys, isOnlyLogin: boolean, sink: Sin
   if (cacertfile === null || certfile === null || block.fail_if_no_peer_cert || sink.written(block, 'verify_peer'))
     return;
   if ([certfile, ...certificates.map((one) => one.certfile)].some((file) => completesChain(cacertfile, file))) return;
-  if (isOnlyLogin) sink.refuse(block, 'cacertfile', NOBODY_ASKED);
+  if (isOnlyLogin) sink.refuseUnlessStored(block, 'cacertfile', NOBODY_ASKED);
   else sink.expose(block, 'cacertfile', NOBODY_ASKED);
 }
 
 /** For a server at which a client without a certificate needs no other login: the file must say if that is meant. */
 export function checkOptionalCertificate(block: TlsKeys, sink: Sink): void {
   if (block.verify_peer && !sink.written(block, 'fail_if_no_peer_cert'))
-    sink.refuse(block, 'fail_if_no_peer_cert', OPTIONAL_CERTIFICATE);
+    sink.refuseUnlessStored(block, 'fail_if_no_peer_cert', OPTIONAL_CERTIFICATE, 'verify_peer');
 }
 
 export function tlsClient(block: Checked<typeof TLS_CLIENT>): TlsClientConfig {
@@ -108,7 +108,8 @@ export function proxyProtocolFrom(
   else {
     const key = trusted === 'certificate' && 'proxy_protocol_certificate' in block ? '_certificate' : '';
     const mend = 'name the proxies, as in proxy_protocol_from = ["10.0.0.5"]';
-    sink.refuse(block, `proxy_protocol${key}`, `anyone who can connect could get in with a forged ${trusted}; ${mend}`);
+    const message = `anyone who can connect could get in with a forged ${trusted}; ${mend}`;
+    sink.refuseUnlessStored(block, `proxy_protocol${key}`, message);
   }
   return from;
 }

@@ -121,8 +121,8 @@ interface BlockOptions {
 /**
  * Which unknown keys are errors; the others get a warning, since a file for NanoMQ may have them.
  * - error: all.
- * - guard: those that resemble a known key or sound security-related. For the blocks that decide who gets in.
- * - foreign: like guard, and all that are not blocks.
+ * - guard: all, in the blocks that decide who gets in. Earlier releases have stored harmless-looking ones, which stay.
+ * - foreign: all that are not blocks, resemble a known key or sound security-related.
  * - warn: only those that would guard something in their right place or spelling.
  */
 type Unknown = 'error' | 'guard' | 'foreign' | 'warn';
@@ -172,7 +172,10 @@ function reportUnknown(
   const place = key === 'plugins' && isToml(at.file) ? ' in this table; move it above the first [table]' : '';
   const message = close === null ? PHRASES.unknownKey + place : phrase('misspelledKey', { name: close });
   if (stops) sink.problem(at, joinPath(path, key), message);
-  else sink.warn(at, joinPath(path, key), `${message}${close === null ? '; it has no effect' : ' It has no effect'}`);
+  else if (unknown !== 'guard')
+    sink.warn(at, joinPath(path, key), `${message}${close === null ? '; it has no effect' : ' It has no effect'}`);
+  // A block in the wrong place has one error, and not one for each of its keys.
+  else if (!sink.problems.some((problem) => problem.key === path)) sink.mistake(at, joinPath(path, key), message);
 }
 
 function showFields(fields: BlockKeys, value: Readonly<Record<string, unknown>>, mask: boolean): TreeValue {
@@ -318,7 +321,7 @@ export function pairs(
           const at = joinPath(path, key);
           const unread = isSecret(key) && !isTemplate ? unreadVariable(value, at, sink.hasVariable) : null;
           const literal = literalSubstitution(value, at, { secret: true, variables: isTemplate || undefined });
-          if (unread !== null) sink.problem(value.at, at, unread);
+          if (unread !== null) sink.mistake(value.at, at, unread);
           else if (literal !== null) sink.warn(value.at, at, literal);
           values.push([key, value.text]);
         } else

@@ -99,8 +99,8 @@ export const HTTP_SERVER = optional(
       default: 'basic',
       restart: true,
       text:
-        'How requests are authenticated. With basic and no user, everybody on this machine is an admin, ' +
-        'but only while MQTT is open to them too. no_auth: they always are.',
+        'How requests are authenticated. With basic and no user, root and the account of the gateway are admins, ' +
+        'and other local accounts operators, but only while MQTT is open to them too. no_auth: all are admins.',
       when: ALWAYS,
       access: restriction((_, b) => b === 'no_auth'),
     }),
@@ -136,6 +136,7 @@ export const HTTP_SERVER = optional(
       },
       { unknown: 'guard', text: 'For auth_type = jwt.', when: guarding(is('auth_type', 'jwt')) },
     ),
+    parallel: needless('requests are limited by limit_conn', 'whole number'),
     limit_conn: int({
       default: 32,
       restart: true,

@@ -60,9 +60,11 @@ function scalar<T, D>(
       if (node.kind !== 'scalar')
         return sink.problem(node.at, path, phrase('expectedNotKind', { what, kind: kindOf(node) }));
       const unread = secret && !options.variables ? unreadVariable(node, path, sink.hasVariable) : null;
-      if (unread !== null) return sink.problem(node.at, path, unread);
+      if (unread !== null) sink.mistake(node.at, path, unread);
       const value = parse(node);
-      const doubts = [oddText(node.text), literalSubstitution(node, path, options)].filter((doubt) => doubt !== null);
+      const doubts = [oddText(node.text), unread === null ? literalSubstitution(node, path, options) : null].filter(
+        (doubt) => doubt !== null,
+      );
       const refuse = (why: string): undefined => sink.problem(node.at, path, [why, ...doubts].join(': '));
       if (value === undefined) return refuse(expectedInstead(what, node, secret));
       const wrong = check?.(value) ?? null;

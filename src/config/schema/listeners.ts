@@ -545,8 +545,16 @@ function bind(fallback: string, path: boolean) {
       when: ALWAYS,
       access: ADDRESS,
     }),
+    url: ignored('has no effect: write the address as bind = "HOST:PORT"', 'text'),
   };
 }
+
+/** Keys that NanoMQ's files have in a block `ssl`. */
+export const NANOMQ_SSL = {
+  sni: ignored('has no effect: a bridge sends the name in ssl.servername, or else that of its server', 'text'),
+  encrypt_method: ignored('has no effect: an encrypted key needs only key_password', 'text'),
+  encrypted_key: ignored('has no effect: an encrypted key needs only key_password', 'text'),
+};
 
 export const TCP = { ...bind('127.0.0.1:1883', false), ...IPV6_ONLY, ...LISTENER, ...PROXY_FROM, ...WITHOUT_TLS };
 export const SSL = {
@@ -558,6 +566,7 @@ export const SSL = {
   ...CERTIFICATES,
   ...PSK,
   ...IDENTITY,
+  ...NANOMQ_SSL,
 };
 export const WS = {
   ...bind('127.0.0.1:8083/mqtt', true),
@@ -579,6 +588,7 @@ export const WSS = {
   ...CERTIFICATES,
   ...PSK,
   ...IDENTITY,
+  ...NANOMQ_SSL,
 };
 export const UNIX = {
   path: text({

@@ -231,10 +231,10 @@ export class Web {
   }
 
   private async prometheus(first: MetricsConfig): Promise<MetricsServer> {
-    const { clock, log, metrics, current } = this.parts;
+    const { clock, log, metrics } = this.parts;
     const { MetricsServer } = await import('../../admin/metrics/server.ts');
     const { matchesHash } = await import('./web-hash.ts');
-    const settings = () => metricsSettings(first, current.config.httpServer);
+    const settings = () => metricsSettings(first, this.logins().httpServer);
     return new MetricsServer({ clock, log, metrics, settings, matchesHash });
   }
 
@@ -281,6 +281,7 @@ export class Web {
         backup: broker.journal.backup?.bind(broker.journal),
         pages: first === null ? null : await loadPages(),
         ready,
+        print: this.parts.print,
         controlFolder: this.parts.controlFolder,
         certificates: this.parts.certificates,
         loginsFile: first === null ? null : loginsPath(current.config),
@@ -305,11 +306,18 @@ export class Web {
 
   private settings(first: HttpServerConfig): HttpSettings {
     const { current, hasAccessHooks } = this.parts;
+    const logins = this.logins();
+    const followed = logins === current.config ? null : logins.httpServer;
     return {
-      ...httpSettings(first, this.last ?? first),
+      ...httpSettings(first, followed ?? this.last ?? first),
       maxMessageBytes: current.config.mqtt.maxPacketSize,
-      needsLogin: hasAccessHooks || needsLogin(current.config),
+      needsLogin: hasAccessHooks || needsLogin(logins),
     };
+  }
+
+  /** The configuration that says who may log in. */
+  private logins(): Config {
+    return this.parts.cluster?.logins() ?? this.parts.current.config;
   }
 
   private proxyViews(): JsonObject[] {

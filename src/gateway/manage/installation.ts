@@ -1,14 +1,43 @@
 // What only the machine at hand can tell about a configuration, for `tidegate check` and `tidegate doctor`. Findings
 // are warnings, because the gateway may run on another machine.
 import { isIP } from 'node:net';
-import type { Config } from '../../config/config.ts';
+import path from 'node:path';
+import type { Config, Loaded } from '../../config/config.ts';
 import type { Problem } from '../../config/problem.ts';
+import { parseBook } from '../../formats/accounts-file.ts';
 import { deviceSockets } from '../../outbound/device.ts';
 import { bridgeRights } from '../bridge-rights.ts';
+import { authOptions } from '../options.ts';
+import { keptPath, readIfThere } from './kept.ts';
 import { missingPackages } from './packages.ts';
 
-export async function installationWarnings(config: Config): Promise<Problem[]> {
-  return [...missingPackages(config), ...(await unboundInterfaces(config)), ...(await bridgeRights(config))];
+const MAX_NAMED = 50;
+
+/** @param cwd where the gateway's relative paths begin */
+export async function installationWarnings(loaded: Loaded, cwd: string): Promise<Problem[]> {
+  const { config } = loaded;
+  const found = [unboundInterfaces(config), bridgeRights(config), accountsWithoutRole(loaded, cwd)];
+  return [...missingPackages(config), ...(await Promise.all(found)).flat()];
+}
+
+/** Beside an ACL, the default access grants an account nothing more (auth/accounts/judge.ts). */
+async function accountsWithoutRole(loaded: Loaded, cwd: string): Promise<Problem[]> {
+  const { auth, listeners } = loaded.config;
+  const kept = keptPath(loaded);
+  const { accountsFile } = authOptions(loaded.config, kept && path.dirname(kept));
+  if (!accountsFile || ![auth.acl, auth.aclFile, ...listeners.map(({ aclFile }) => aclFile)].some(Boolean)) return [];
+  // The dry start reports a file that cannot be used.
+  const book = await readIfThere(path.resolve(cwd, accountsFile))
+    .then((text) => (text === null ? null : parseBook(text).book))
+    .catch(() => null);
+  const names = [...(book?.accounts ?? [])].flatMap(([name, { roles, groups }]) =>
+    roles.length > 0 || groups.some((group) => book?.groups.get(group.name)?.roles.length) ? [] : name,
+  );
+  if (names.length === 0) return [];
+  const more = names.length > MAX_NAMED ? ` and ${names.length - MAX_NAMED} more` : '';
+  const listed = names.slice(0, MAX_NAMED).join(', ') + more;
+  const message = `these accounts have no role, so they may do only what the ACL grants them: ${listed}`;
+  return [{ at: { file: accountsFile, line: 0, column: 0 }, key: 'auth.dynamic_security', message, access: true }];
 }
 
 /** Bridges that name an interface to which this process cannot bind them. */

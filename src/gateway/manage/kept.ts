@@ -8,8 +8,8 @@ import { errorText } from '../../base/errors.ts';
 import { replaceFile } from '../../base/system/replace-file.ts';
 import { decodeText } from '../../base/text/user-text.ts';
 import type { Loaded } from '../../config/config.ts';
-import { FOLDER, KEPT_NAME, RECORD_NAME } from '../../config/drop-ins.ts';
-import { ConfigError, formatProblem } from '../../config/problem.ts';
+import { FOLDER, RECORD_NAME } from '../../config/drop-ins.ts';
+import { ConfigError, formatProblem, KEPT_NAME } from '../../config/problem.ts';
 
 /**
  * Rereads the startup files with `set` overrides, and `kept` in place of 50-console.conf. Throws like loadConfig.

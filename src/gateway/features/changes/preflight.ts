@@ -44,6 +44,12 @@ export async function whyNoStart(loaded: Loaded): Promise<string | null> {
   return (await import('../../manage/dry-start.ts')).startProblem(loaded);
 }
 
+/** Like whyNoStart(), for `check`: packages and plugins are tried too. */
+export async function whyNoFirstStart(loaded: Loaded): Promise<string | null> {
+  const [lacking] = packagesOf(loaded);
+  return lacking?.join(': ') ?? (await whyNoStart(loaded)) ?? tryPlugins(loaded).then(() => null, errorText);
+}
+
 function tryFiles(files: readonly (readonly [string, string])[]): void {
   for (const [key, file] of files) {
     try {

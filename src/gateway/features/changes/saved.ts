@@ -100,7 +100,7 @@ export class KeptFiles implements KeptStorage {
     const text = JSON.stringify(without.reduce(drop, configuration as Tree), withMinutes);
     // The overrides from the environment are in the saved tree; only templates still look for variables.
     const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(TIDEGATE_|NANOMQ)_/.test(name)));
-    const loaded = loadConfig({ text: { text, dialect: 'hocon' }, env, set });
+    const loaded = loadConfig({ text: { text, dialect: 'hocon' }, isStored: true, env, set });
     return { ...loaded, warnings: [], file: files.file, files: files.files, insteadOf: files };
   }
 }

@@ -48,8 +48,10 @@ export class MovingFiles {
       if (this.stored.has('accounts') || existsSync(accounts.path)) await this.store('accounts', accounts.text());
       this.book = book;
     }
-    if (confirmed === null || confirmed === this.shared?.loaded) return;
-    const files = movingPaths(confirmed);
+    // During a trial, the file of kept changes takes only revoked logins, and a standby must not wait for those.
+    const loaded = confirmed ?? this.shared?.loaded;
+    if (loaded === undefined || confirmed === this.shared?.loaded) return;
+    const files = movingPaths(loaded);
     for (const name of ['secret', 'realms'] as const) {
       const text = await textOf(files[name]);
       if (text !== '') await this.store(name, text);
@@ -57,10 +59,10 @@ export class MovingFiles {
     const kept = await textOf(files.kept);
     if (kept !== (this.stored.get('kept') ?? '')) {
       // An invalid edit by hand would keep every successor from starting.
-      this.load([], kept, confirmed);
+      this.load([], kept, loaded);
       await this.store('kept', kept);
     }
-    this.shared = { loaded: confirmed, kept };
+    if (confirmed !== null) this.shared = { loaded, kept };
   }
 
   private async store(name: Name, text: string): Promise<void> {

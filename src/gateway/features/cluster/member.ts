@@ -24,9 +24,10 @@ import { keptPath } from '../../manage/kept.ts';
 import { startsWith } from '../changes/saved.ts';
 import { digestOf, problemsOf, sectionsOf } from './comparison.ts';
 import type { MovingFiles } from './files.ts';
+import { StandbyLogins } from './logins.ts';
 import { CLUSTER_METRICS } from './metrics.ts';
 import { instantOf, Ownership, STALLED } from './ownership.ts';
-import { NOT_REHEARSED, Rehearsal } from './rehearsal.ts';
+import { NOT_REHEARSED, Rehearsal, type RehearsalParts } from './rehearsal.ts';
 import type { ClusterRole } from './role.ts';
 import { type ClusterSettings, clusterSettings } from './settings.ts';
 
@@ -52,8 +53,9 @@ export class ClusterMember implements Service {
   /** From the end of the last term. */
   private served: MovingFiles['shared'] = null;
   private described: { readonly of: Loaded; readonly sections: Record<string, string> } | null = null;
-  /** A new one for each time as a standby. */
+  /** These two are new for each time as a standby. */
   private rehearsal: Rehearsal;
+  private logins: StandbyLogins;
   /** Until the requests for a hand-over are answered; a change of role would close their connections. */
   private answering: Promise<unknown> = Promise.resolve();
   private gateway: Gateway | null = null;
@@ -81,7 +83,8 @@ export class ClusterMember implements Service {
     this.db = new PostgresConnection({ ...this.settings, clock });
     this.lease = new Lease(this.db, this.settings);
     this.complain = limitLog(log, () => clock.mono(), 10_000);
-    this.rehearsal = this.newRehearsal();
+    this.rehearsal = new Rehearsal(this.standbyParts());
+    this.logins = new StandbyLogins(this.standbyParts());
   }
 
   get ledger(): Gateway['ledger'] | undefined {
@@ -182,6 +185,7 @@ export class ClusterMember implements Service {
     if (this.changes > 0 || this.stopping) return;
     const next = nodes.find(({ name }) => name === successor && name !== node);
     if (this.ownership === null) {
+      void this.logins.update(this.loaded, async () => status);
       const { problem } = this.rehearsal.verdict;
       const isDue = (owner === null || owner === node) && this.parts.clock.mono() >= this.claimAtMs;
       if (isDue && problem === null) this.changeOrDie(() => this.takeOver());
@@ -295,7 +299,8 @@ export class ClusterMember implements Service {
     if (ownership === null) return;
     ownership.end();
     this.served = ownership.files?.shared ?? this.served;
-    this.rehearsal = this.newRehearsal();
+    this.rehearsal = new Rehearsal(this.standbyParts());
+    this.logins = new StandbyLogins(this.standbyParts());
     await within(this.parts.clock, GRACE_MS, this.lease.release(ownership.tenure));
   }
 
@@ -319,14 +324,9 @@ export class ClusterMember implements Service {
     }
   }
 
-  private newRehearsal(): Rehearsal {
+  private standbyParts(): RehearsalParts {
     const { db, parts, settings } = this;
-    return new Rehearsal({
-      ...parts,
-      db,
-      leaseMs: settings.leaseMs,
-      withKept: (own, kept) => this.withKept(own, kept),
-    });
+    return { ...parts, db, leaseMs: settings.leaseMs, withKept: (own, kept) => this.withKept(own, kept) };
   }
 
   // ---- what the gateway sees
@@ -337,6 +337,8 @@ export class ClusterMember implements Service {
       inForce: (loaded) => (ownership === null ? { ...loaded, config: withoutService(loaded.config) } : loaded),
       admit: async (loaded) => (ownership === null ? this.rehearsal.admit(loaded) : undefined),
       journal: (options) => ownership?.journal({ ...options, path: maskUrl(this.settings.url) }) ?? memoryJournal(),
+      logins: () => (ownership === null ? this.logins.config : null),
+      followOwner: async () => (ownership === null ? this.followOwner() : undefined),
       fenced: ownership?.fenced ?? null,
       settle: async () => ownership === this.ownership && (await this.settle()),
       holdsLease: () => ownership !== null && !ownership.fenced(),
@@ -349,6 +351,13 @@ export class ClusterMember implements Service {
         return answer;
       },
     };
+  }
+
+  /** The owner may have revoked a login since the last tick. */
+  private async followOwner(): Promise<void> {
+    const own = this.gateway?.movingState()?.confirmed ?? this.loaded;
+    const status = async () => (typeof this.status === 'string' ? undefined : this.lease.status());
+    await within(this.parts.clock, GRACE_MS, this.logins.update(own, status));
   }
 
   private async settle(): Promise<boolean> {

@@ -2,7 +2,7 @@
 
 import type { ClusterControl } from '../../../admin/admin.ts';
 import type { Accounts } from '../../../auth/accounts/accounts.ts';
-import type { Loaded } from '../../../config/config.ts';
+import type { Config, Loaded } from '../../../config/config.ts';
 import type { JournalOptions } from '../../../store/journal/options.ts';
 import type { Journal } from '../../../store/store.ts';
 
@@ -11,6 +11,8 @@ export interface ClusterRole extends ClusterControl {
   inForce(loaded: Loaded): Loaded;
   /** Before a reload. A standby throws for what inForce() leaves out, as a lone gateway would. */
   admit(loaded: Loaded): Promise<void>;
+  /** For a standby: its files with the owner's kept changes, which say who may log in. Null for the owner. */
+  logins(): Config | null;
   journal(options: JournalOptions): Journal;
   /** Once true, nothing may leave for clients or bridges. Null for a standby, which has none. */
   readonly fenced: (() => boolean) | null;
