@@ -9,7 +9,7 @@ import { checkTopicFilter, checkTopicName, urlHostProblem } from '../values.ts';
 import { block, list, needless, only, optional, pairs } from './blocks.ts';
 import { checkRuleFilter, FALLBACK, QOS, TRACE } from './bridge-rule.ts';
 import { digit, duration, flag, int, masked, seconds, size, text, word } from './keys.ts';
-import { TLS_CLIENT } from './listeners.ts';
+import { NANOMQ_SSL, TLS_CLIENT } from './listeners.ts';
 import { PROXY_URL } from './outbound.ts';
 import { REMOTE_PRESET_NAMES, withRemotePreset } from './preset.ts';
 import { CONFLATE, PRIORITY, QUEUE } from './queue.ts';
@@ -331,6 +331,7 @@ const BRIDGE = block(
           example: ['mqtt'],
           when: where<string>('server', 'with wss://', (server) => !server.startsWith('wss:')),
         }),
+        ...NANOMQ_SSL,
       },
       { unknown: 'guard', text: 'TLS to the remote broker.', when: demanding(SECURE_SERVER, IN_CLEAR) },
     ),
