@@ -112,6 +112,7 @@ const FOR_PAGES = [
   'base/text/json-layout.ts',
   'base/text/frame-tag.ts',
   'base/text/phrases.ts',
+  'base/text/units.ts',
   'mqtt/competing.ts',
 ];
 
