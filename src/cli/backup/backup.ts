@@ -14,9 +14,7 @@ import {
   rmSync,
   type Stats,
   statSync,
-  writeFileSync,
 } from 'node:fs';
-import { writeFile } from 'node:fs/promises';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
 import type { Command } from 'commander';
 import type { GatewayFile } from '../../admin/admin.ts';
@@ -37,14 +35,21 @@ import type { Context, Io } from '../command.ts';
 import { CtlClient } from '../ctl/client.ts';
 import { sizeText } from '../ctl/table.ts';
 import { configOptions, type StartOptions } from '../start.ts';
-import { cannot, clearingUp, failed, piecesOf, printLine, sha256Of, withProgress } from './copying.ts';
+import {
+  cannot,
+  clearingUp,
+  failed,
+  logHeaderOf,
+  piecesOf,
+  printLine,
+  sha256Of,
+  withProgress,
+  writeCopy,
+} from './copying.ts';
 import { copyName, MANIFEST, type Manifest, manifestText, type SavedFile } from './manifest.ts';
 import { type BackupOrigin, originOf } from './origin.ts';
 import { Owners, withAccessLists } from './owners.ts';
 import type { CopyTask } from './worker.ts';
-
-const PRIVATE_MODE = 0o600;
-const LOG_HEADER_BYTES = 32;
 
 interface SourceFile extends GatewayFile {
   readonly real: string;
@@ -176,14 +181,12 @@ function copyTo(copy: string, source: SourceFile, origin: BackupOrigin, { stdout
   const progress = { totalBytes: stats.size, doneBytes: () => sizeOrZero(copy) };
   return withProgress(stdout, `copy ${path}`, progress, async () => {
     const inForce = origin.texts[resolve(origin.workdir, path)];
-    if (inForce !== undefined) await write([Buffer.from(inForce, 'base64')], copy);
-    else if (kind === 'input' || kind === 'state') await write(piecesOf(real), copy);
-    else if (kind === 'database' && existsSync(`${real}-shm`)) {
-      writeFileSync(copy, '', { mode: PRIVATE_MODE });
-      await inThread({ source: real, copy });
-    } else {
+    if (inForce !== undefined) await writeCopy([Buffer.from(inForce, 'base64')], copy);
+    else if (kind === 'input' || kind === 'state') await writeCopy(piecesOf(real), copy);
+    else {
       const isStore = kind === 'store';
-      await (isStore && isInUse(real) ? copyLiveStore(origin, real, copy) : copyFiles(real, copy));
+      if (kind === 'database' && existsSync(`${real}-shm`)) await inThread({ source: real, copy });
+      else await (isStore && isInUse(real) ? copyLiveStore(origin, real, copy) : copyFiles(real, copy));
       await inThread({ copy, isStore });
     }
     syncFile(copy);
@@ -191,31 +194,24 @@ function copyTo(copy: string, source: SourceFile, origin: BackupOrigin, { stdout
   });
 }
 
-function write(pieces: AsyncIterable<Buffer> | Buffer[], copy: string): Promise<void> {
-  return writeFile(copy, pieces, { flag: 'wx', mode: PRIVATE_MODE });
-}
-
 /**
  * Copies a database and then its log, and takes no lock, which would keep a gateway from starting. Whatever SQLite
  * writes to the database meanwhile is also in the log, unless the log starts over, which changes its header.
- * Source: https://www.sqlite.org/fileformat2.html, "WAL Reset".
  */
 async function copyFiles(database: string, copy: string): Promise<void> {
   const parts = (): string[] => ['', '-wal', '-journal'].filter((ending) => existsSync(database + ending));
-  const state = async (): Promise<string> => {
-    if (sizeOrZero(`${database}-wal`) >= LOG_HEADER_BYTES)
-      for await (const piece of piecesOf(`${database}-wal`)) return piece.toString('hex', 0, LOG_HEADER_BYTES);
-    return String(parts().map((ending) => statSync(database + ending, { bigint: true }).mtimeNs));
-  };
+  const state = async (): Promise<string> =>
+    (await logHeaderOf(database)) ??
+    String(parts().map((ending) => statSync(database + ending, { bigint: true }).mtimeNs));
   const before = await state();
-  for (const ending of parts()) await write(piecesOf(database + ending), copy + ending);
+  for (const ending of parts()) await writeCopy(piecesOf(database + ending), copy + ending);
   if ((await state()) !== before) throw new Error('it has changed meanwhile; run backup again');
 }
 
 /** Only the gateway can hold a busy store still. Where it cannot be asked, or its disk is full, the files may do. */
 async function copyLiveStore(origin: BackupOrigin, store: string, copy: string): Promise<void> {
   try {
-    await write(await servedStore(origin), copy);
+    await writeCopy(await servedStore(origin), copy);
   } catch (error) {
     rmSync(copy, { force: true });
     await copyFiles(store, copy).catch(() => Promise.reject(error));

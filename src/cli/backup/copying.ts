@@ -2,9 +2,11 @@
 // clearing up after an error or a signal.
 import { createHash } from 'node:crypto';
 import { closeSync, constants, fstatSync, lstatSync, openSync, read, readFileSync } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
 import type { Writable } from 'node:stream';
 import { promisify } from 'node:util';
 import { GatewayError } from '../../base/errors.ts';
+import { sizeOrZero } from '../../base/system/optional-files.ts';
 import { systemErrorText } from '../../base/system/system-error.ts';
 import { printable, sizeText } from '../ctl/table.ts';
 
@@ -13,6 +15,8 @@ const MAX_READ_BYTES = 64 * 1024 * 1024;
 /** What SQLite keeps beside a database. They belong to that very file, and would damage another of its name. */
 export const COMPANIONS = ['-wal', '-shm', '-journal'] as const;
 
+const PRIVATE_MODE = 0o600;
+const LOG_HEADER_BYTES = 32;
 const PIECE_BYTES = 1024 * 1024;
 const PROGRESS_MS = 2000;
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
@@ -34,17 +38,36 @@ export function readPlain(path: string): Buffer {
 }
 
 /** All pieces share one buffer, since a small box has no room for the garbage of a large file. */
+export async function* piecesIn(fd: number): AsyncIterable<Buffer> {
+  const buffer = Buffer.alloc(PIECE_BYTES);
+  for (;;) {
+    const { bytesRead } = await promisify(read)(fd, buffer, 0, PIECE_BYTES, null);
+    if (bytesRead === 0) return;
+    yield buffer.subarray(0, bytesRead);
+  }
+}
+
 export async function* piecesOf(path: string): AsyncIterable<Buffer> {
-  const [fd, buffer] = [openPlain(path), Buffer.alloc(PIECE_BYTES)];
+  const fd = openPlain(path);
   try {
-    for (;;) {
-      const { bytesRead } = await promisify(read)(fd, buffer, 0, PIECE_BYTES, null);
-      if (bytesRead === 0) return;
-      yield buffer.subarray(0, bytesRead);
-    }
+    yield* piecesIn(fd);
   } finally {
     closeSync(fd);
   }
+}
+
+export function writeCopy(pieces: AsyncIterable<Buffer> | Buffer[], copy: string): Promise<void> {
+  return writeFile(copy, pieces, { flag: 'wx', mode: PRIVATE_MODE });
+}
+
+/**
+ * It changes whenever the write-ahead log starts over. Null if there is none.
+ * Source: https://www.sqlite.org/fileformat2.html, "WAL Reset".
+ */
+export async function logHeaderOf(database: string): Promise<string | null> {
+  if (sizeOrZero(`${database}-wal`) >= LOG_HEADER_BYTES)
+    for await (const piece of piecesOf(`${database}-wal`)) return piece.toString('hex', 0, LOG_HEADER_BYTES);
+  return null;
 }
 
 /** @param take gets each piece on the way */

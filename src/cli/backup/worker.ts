@@ -1,8 +1,10 @@
 // The thread in which SQLite makes or completes the copy of one database. Its calls block for minutes, and libsql lets
-// go of a file only when its thread ends. Sources: https://www.sqlite.org/lang_vacuum.html, /wal.html.
+// go of a file only when its thread ends. Sources: https://www.sqlite.org/wal.html, /howtocorrupt.html.
+import { rmSync } from 'node:fs';
 import { workerData } from 'node:worker_threads';
 import { forgetIds } from '../../store/sqlite/copy-mark.ts';
 import { openDatabase, SQLITE_CORRUPT, SqliteError } from '../../store/sqlite/driver.ts';
+import { logHeaderOf, openPlain, piecesIn, piecesOf, writeCopy } from './copying.ts';
 
 export interface CopyTask {
   readonly copy: string;
@@ -13,7 +15,7 @@ export interface CopyTask {
 
 const { copy, source, isStore }: CopyTask = workerData.task;
 const db = openDatabase(source ?? copy);
-if (source !== undefined) db.prepare('VACUUM INTO ?', false).run([copy]);
+if (source !== undefined) await copyWhileReading(source);
 else {
   // So the log needs no shared memory, which the backup's disk may lack.
   db.exec('PRAGMA locking_mode = EXCLUSIVE');
@@ -24,3 +26,21 @@ else {
   db.exec('PRAGMA journal_mode = DELETE');
 }
 db.close();
+
+/**
+ * While a transaction reads, the log keeps all that is written, and starts over at most once. VACUUM INTO would make
+ * each table anew, which fails for some that SQLite can use, such as one with a text in double quotes.
+ */
+async function copyWhileReading(database: string): Promise<void> {
+  db.exec('BEGIN');
+  db.prepare('SELECT count(*) FROM sqlite_master', true).all([]);
+  // It stays open until the thread ends, because closing it would drop SQLite's locks.
+  await writeCopy(piecesIn(openPlain(database)), copy);
+  let copied: string | null = null;
+  for (let header = await logHeaderOf(database); header !== copied; header = await logHeaderOf(database)) {
+    rmSync(`${copy}-wal`, { force: true });
+    await writeCopy(piecesOf(`${database}-wal`), `${copy}-wal`);
+    copied = header;
+  }
+  db.exec('COMMIT');
+}

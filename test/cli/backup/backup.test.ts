@@ -1,4 +1,5 @@
 // `tidegate backup`, judged by what a restored gateway has.
+import { execFileSync } from 'node:child_process';
 import {
   chmodSync,
   existsSync,
@@ -73,6 +74,23 @@ test('each reading that was acknowledged before a backup is in the rebuilt table
   const rows = await plant.rows();
   expect(rows.slice(0, before)).toEqual(sent.slice(0, before));
   expect(new Set(rows).size).toBe(rows.length);
+});
+
+test('a table of the user with a text in double quotes is saved while it is written', async () => {
+  const plant = await Plant.create();
+  // Our SQLite makes no such table, but other programs do.
+  const sql = `CREATE TABLE own (state CHECK (state IN ('on', 'off'))); INSERT INTO own VALUES ('on');
+    PRAGMA writable_schema = ON; UPDATE sqlite_master SET sql = replace(sql, '''', '"')`;
+  mkdirSync(plant.at('data'), { recursive: true });
+  const code = "new (require('libsql'))(process.argv[1]).exec(process.argv[2])";
+  execFileSync(process.execPath, ['-e', code, plant.at('data/rows.db'), sql]);
+  await plant.start();
+  await plant.publish('1');
+  await expect.poll(() => plant.rows()).toEqual(['1']);
+  expect(await plant.save()).toMatchObject({ code: 0, stderr: '' });
+  expect(readFileSync(plant.copyOf('rows.db'), 'latin1')).toContain('IN ("on", "off")');
+  await rebuild(plant);
+  expect(await plant.rows()).toEqual(['1']);
 });
 
 test('the copy of a stopped store forgets the packet ids that clients will use again', async () => {
