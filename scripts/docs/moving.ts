@@ -146,7 +146,8 @@ opened), \`--http\`, \`--port\`, \`--msq_len\`, \`--log_level\`, \`--log_file\` 
 warning, because NanoMQ lets the file win.
 
 An \`include\` may name files below the folder of the main file only. A block with a name close to one of ours, or one that sounds like
-security, stops the start when it is not known; other unknown blocks warn.`;
+security, stops the start when it is not known; other unknown blocks warn. So that no misspelling lets anybody in, every unknown key in \`auth\`,
+a listener, \`http_server\` or \`ssl\` stops the start too.`;
 
 const ALIASES: Readonly<Record<string, string>> = {
   'bridges.mqtt.cache':

@@ -15,7 +15,7 @@ import type { AuthConfig, HttpServerConfig, ListenerConfig, MqttConfig, Persiste
 import type { StoreBackup } from '../store/store.ts';
 import type { CertificateFacts, HttpsContext, TlsServerOptions } from '../transport/transport.ts';
 import type { BridgeControl } from './bridge-control.ts';
-import type { ApiProblem, Author, Caution, ChangeResult, Json, JsonObject } from './document.ts';
+import type { ApiProblem, Author, Caution, ChangeResult, Json, JsonObject, Unmet } from './document.ts';
 import type { GatewayInventory } from './inventory.ts';
 import type { PastControl } from './past-control.ts';
 import type { QueueControl } from './queue-control.ts';
@@ -228,7 +228,9 @@ export interface ExplainQuery {
 }
 /** The result of commands: one response each, in order, with `error` set if it was refused. */
 export type AccountsOutcome =
-  | { readonly ok: true; readonly responses: readonly JsonObject[] }
+  /** `report`: what a dry run has found. */
+  | { readonly ok: true; readonly responses: readonly JsonObject[]; readonly report?: JsonObject }
+  | Unmet
   | { readonly ok: false; readonly why: 'busy' | 'unwritable' | 'invalid'; readonly message: string };
 export interface AccountsCaller {
   readonly user: string;
@@ -247,7 +249,12 @@ export interface AccountsControl {
   /** Default access when no role matches, and the group of anonymous clients. */
   defaults(): JsonObject;
   /** `whole`: if one command is refused, all are rolled back. */
-  run(commands: readonly JsonObject[], by: AccountsCaller, whole: boolean): Promise<AccountsOutcome>;
+  run(
+    commands: readonly JsonObject[],
+    by: AccountsCaller,
+    whole: boolean,
+    caution?: Pick<Caution, 'dryRun' | 'precondition'>,
+  ): Promise<AccountsOutcome>;
   /** The whole file, with its hashes. */
   text(): string;
   replace(text: string, by: AccountsCaller): Promise<AccountsOutcome>;
@@ -392,4 +399,6 @@ export interface UnsettledKeys {
   readonly not_kept: string[][];
   /** They are taken back unless the trial is confirmed. */
   readonly on_trial: string[][];
+  /** They take effect at the next start. Until then, they have the value `in_force`. */
+  readonly waiting: { readonly key: string[]; readonly in_force: Json }[];
 }

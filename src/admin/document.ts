@@ -34,15 +34,22 @@ export interface Caution {
   readonly accept?: readonly string[];
   /** For a patch: it takes the place of all kept changes, except renewed certificates. */
   readonly exact?: boolean;
+  /** Asked once all earlier changes are done. A refusal changes nothing. */
+  readonly precondition?: () => Unmet | null;
   /** Absent for a signal and for the embedding program. */
   readonly by?: Author;
+}
+
+/** The subject of a change is not as its author has seen it: it is gone, there already, or different. */
+export interface Unmet {
+  readonly ok: false;
+  readonly why: 'missing' | 'exists' | 'stale';
 }
 
 export type ChangeResult =
   /** `report`: a readable summary of a reload. */
   | { readonly ok: true; readonly report?: JsonObject }
-  | { readonly ok: false; readonly why: 'missing' }
-  | { readonly ok: false; readonly why: 'exists' }
+  | Unmet
   /** The request was valid but could not be carried out, e.g. because of a disk error. */
   | { readonly ok: false; readonly why: 'unavailable'; readonly message: string }
   /** It was applied on trial, and the trial has failed. */

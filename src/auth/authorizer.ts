@@ -62,6 +62,13 @@ function isGoverned({ acl, rules, rights }: Realm, identity: Identity, action: A
   return false;
 }
 
+/** Whether a user who can log in may do nothing at all, for lack of an account and of any other source of rights. */
+export function hasNoRights(realm: Realm, username: string): boolean {
+  if (realm.accounts === null || realm.accounts.get(username) !== undefined) return false;
+  const identity = { username, clientId: '', remoteAddress: '', listener: '', claims: null, internal: false };
+  return !isGoverned(realm, identity, 'publish');
+}
+
 /** Whether accounts, ACL file and acl.rules allow a subscription. The realm's `rights` may still deny it. */
 export function maySubscribeLocally(realm: Realm, identity: Identity, topicFilter: string): boolean {
   const { acl, aclSubscribe, rules } = realm;

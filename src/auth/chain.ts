@@ -436,13 +436,16 @@ function difference(
   for (const [name, users] of old) {
     const other = now.get(name);
     for (const user of users.names()) {
-      const mark = other?.mark(user) ?? null;
-      if (mark === null) usersRemoved++;
-      else if (mark !== users.mark(user)) usersChanged++;
+      // A disabled account has a name, but no mark.
+      const [was, is] = [users.mark(user), other?.mark(user) ?? null];
+      if (was === null || was === is) continue;
+      if (is === null) usersRemoved++;
+      else usersChanged++;
     }
   }
   for (const [name, users] of now) {
-    for (const user of users.names()) if ((old.get(name)?.mark(user) ?? null) === null) usersAdded++;
+    for (const user of users.names())
+      if (users.mark(user) !== null && (old.get(name)?.mark(user) ?? null) === null) usersAdded++;
   }
   return { usersAdded, usersRemoved, usersChanged };
 }

@@ -6,11 +6,11 @@ import { isIP } from 'node:net';
 import { networkTest } from '../base/net/networks.ts';
 import { parseSpUrl, spScheme } from '../base/net/sp-url.ts';
 import { PHRASES, phrase } from '../base/text/phrases.ts';
+import { DAY_MS } from '../base/text/units.ts';
 import { intersect } from '../mqtt/topic-sets.ts';
 
 const SIZE = /^(\d{1,15}(?:\.\d{1,6})?)\s*(b|kb?|kib|mb?|mib|gb?|gib)?$/i;
 const DURATION = /^(\d{1,15}(?:\.\d{1,6})?)\s*([a-z]{1,12})?$/;
-const DAY_MS = 86_400_000;
 /** The milliseconds of each unit, by the pattern of its words in HOCON. */
 export const DURATION_UNITS = {
   'ns|nanos?|nanoseconds?': 1e-6,
@@ -49,25 +49,6 @@ export function parseDuration(
   // 1.1 * 1000 is not a whole number in floating point.
   const ms = Number((Number(amount) * (worth ?? Number.NaN)).toPrecision(15));
   return Number.isSafeInteger(ms) ? ms : null;
-}
-
-/** Formats bytes: 8388608 -> "8MB". */
-export function formatSize(bytes: number): string {
-  const units = ['', 'KB', 'MB', 'GB'];
-  let i = 0;
-  while (i < 3 && bytes > 0 && bytes % 1024 === 0) {
-    bytes /= 1024;
-    i++;
-  }
-  return `${bytes}${units[i]}`;
-}
-
-/** Formats milliseconds: 60000 -> "1m", 250 -> "250ms". */
-export function formatDuration(ms: number): string {
-  if (ms === 0) return '0s';
-  for (const [unit, length] of Object.entries({ d: DAY_MS, h: 3_600_000, m: 60_000, s: 1000 }))
-    if (ms % length === 0) return `${ms / length}${unit}`;
-  return `${ms}ms`;
 }
 
 export interface ConfiguredAddress {

@@ -330,6 +330,7 @@ export class PartList {
       broker: this.engine.broker,
       access: this.access.control,
       accounts: this.accounts.service,
+      reviewAccounts: (accounts) => this.cuts.reviewAccounts(accounts),
       bridges: new BridgesControl(() => this.bridges.supervisor, current, this.stalls),
       rules: this.rules,
       queues: this.queues,

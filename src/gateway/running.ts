@@ -5,7 +5,7 @@
 
 import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
-import type { Caution, ChangeResult, ConfigControl, JsonObject, UnsettledKeys } from '../admin/admin.ts';
+import type { Caution, ChangeResult, ConfigControl, Json, JsonObject, UnsettledKeys } from '../admin/admin.ts';
 import type { TrialStatus } from '../admin/sites/report.ts';
 import type { Timer } from '../base/clock.ts';
 import type { Cell } from '../base/metrics.ts';
@@ -37,7 +37,7 @@ export interface RunningConfigParts extends ChangesParts {
 /** How often a part retries a setup that has failed, such as binding a port that was in use. */
 const RETRY_MS = 1000;
 /** The report of a reload counts all clients that it disconnects, but names only this many. */
-const NAMED_CLIENTS = 1000;
+export const NAMED_CLIENTS = 1000;
 
 const OK = {
   name: 'tidegate_config_ok',
@@ -144,7 +144,12 @@ export class RunningConfig implements Editor {
     const { set, edits, afterRestart, effective } = this.revision;
     const unkept = set.size + edits.length === 0 ? [] : changedKeys(afterRestart.tree, effective.tree);
     const [notKept, onTrial] = [unkept, this.changes?.onTrial() ?? []].map((keys) => keys.map(({ path }) => [...path]));
-    return { not_kept: notKept, on_trial: onTrial };
+    const { started } = this;
+    const waiting = (started === effective ? [] : changedKeys(started.tree, effective.tree)).flatMap(
+      ({ path, restart }) =>
+        restart ? { key: [...path], in_force: (valueAt(started.masked, path) ?? null) as Json } : [],
+    );
+    return { not_kept: notKept, on_trial: onTrial, waiting };
   }
 
   /** Rereads the files and applies the differences. Discards edits that were not kept. Never rejects. */

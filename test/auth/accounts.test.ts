@@ -302,7 +302,7 @@ describe('a listener with accounts', () => {
       { command: 'createRole', rolename: 'r' },
       { command: 'deleteRole', rolename: 'nope' },
     ];
-    await control.accounts?.run(commands, BY, true);
+    await control.accounts?.run(commands, BY, { whole: true });
     expect(control.accounts?.book.roles.has('r')).toBe(false);
     await control.accounts?.run(commands, BY);
     expect(control.accounts?.book.roles.has('r')).toBe(true);

@@ -4,13 +4,12 @@ import { describe, expect, test } from 'vitest';
 import { isLoopback } from '../../src/base/net/networks.ts';
 import { maskUrl } from '../../src/base/net/url.ts';
 import { LinearPattern } from '../../src/base/text/linear-pattern.ts';
+import { formatDuration, formatSize } from '../../src/base/text/units.ts';
 import { compilePattern } from '../../src/config/pattern.ts';
 import {
   checkNngUrl,
   checkTopicFilter,
   filtersMeet,
-  formatDuration,
-  formatSize,
   nearest,
   parseAddress,
   parseDuration,

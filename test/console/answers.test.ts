@@ -11,6 +11,7 @@ import { GAP, PHRASES, type PhraseId } from '../../src/base/text/phrases.ts';
 import { loadConfig } from '../../src/config/load.ts';
 import { SYSTEM_ERRORS } from '../../src/console/web/chinese/errors.ts';
 import { CHINESE_PHRASES } from '../../src/console/web/chinese/phrases.ts';
+import { REFUSAL_WORDS } from '../../src/console/web/chinese/refusals.ts';
 import { inChinese } from '../../src/console/web/lib/answers.ts';
 import { caught } from '../harness/thrown.ts';
 
@@ -30,22 +31,27 @@ test.each(IDS.filter((id) => id in CHINESE_PHRASES))(
   },
 );
 
-test('every phrase is in use', () => {
+test('every phrase and every translated refusal is in use', () => {
   const root = path.join(import.meta.dirname, '../../src');
   const source = readdirSync(root, { recursive: true, encoding: 'utf8' })
-    .filter((name) => name.endsWith('.ts'))
+    .filter((name) => name.endsWith('.ts') && !name.includes('chinese'))
     .map((name) => readFileSync(path.join(root, name), 'utf8'))
     .join('');
   expect(IDS.filter((id) => !new RegExp(`PHRASES\\.${id}\\b|phrase\\('${id}'`).test(source))).toEqual([]);
+  const pieces = Object.keys(REFUSAL_WORDS).flatMap((text) => text.split(/\{\w+\}/));
+  expect(pieces.filter((text) => !source.includes(text))).toEqual([]);
 });
 
 test.each([
   ['connection refused (ECONNREFUSED)', '连接被拒绝（ECONNREFUSED）'],
+  ['x could not connect again: the password would change', expect.stringContaining('密码将会改变')],
+  ['clientid: is required with this preset: the device id', 'clientid：使用此预设时必填：设备 ID'],
+  ['wait: has no effect without window', 'wait：没有 window 时无效'],
   ['mqtt.max_qos: 0 to 2 expected', 'mqtt.max_qos：应为 0 到 2 之间的值'],
   ['mode: listen | dial expected, not "x y"', 'mode：应为 listen | dial，而不是 "x y"'],
   ['qos: a whole number expected, not a list', 'qos：应为整数，而不是列表'],
 ])('%s is translated in its parts', (english, chinese) => {
-  expect(inChinese(english)).toBe(chinese);
+  expect(inChinese(english)).toEqual(chinese);
 });
 
 test.each(['failed to start', 'a thing of no phrase expected', 'name must be odd', `${'x'.repeat(700)}: is missing`])(

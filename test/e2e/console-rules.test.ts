@@ -78,8 +78,8 @@ test.skipIf(missing !== null)(`a rule splits, and one watches${missing === null 
   await form.getByLabel('To: topic', { exact: true }).fill('value/{key}');
   await form.getByRole('button', { name: 'Save' }).click();
   // The table would get no more rows.
-  await form.getByText('Would cut').waitFor();
-  await form.getByRole('button', { name: 'Save anyway' }).click();
+  await page.getByRole('alertdialog').getByText('Would cut').waitFor();
+  await page.getByRole('button', { name: 'Apply anyway' }).click();
   await page.getByText('Rule split changed.').waitFor();
   const saved = gateway.gateway.rules.list().find(({ name }) => name === 'split')?.config;
   expect([saved?.each, saved?.to, saved?.to_table]).toEqual(['payload', 'value/{key}', '']);

@@ -121,11 +121,11 @@ describe.skipIf(missing !== null)(`the console${SKIPPED}`, { timeout: 120_000 },
     await form.getByLabel('To: topic', { exact: true }).fill('');
     await form.getByLabel('To: NNG bridge').fill('nowhere');
     await form.getByRole('button', { name: 'Save', exact: true }).dblclick();
-    await sees(form, 'no NNG bridge named "nowhere" sends');
-    await expect.poll(() => isInView(form.locator('.doubts'))).toBe(true);
+    await sees(page.getByRole('alertdialog'), 'no NNG bridge named "nowhere" sends');
     await picture(page, 'second-thought');
     expect(await get('/rules')).toEqual([]);
-    await save(page, 'Save anyway');
+    await press(page, 'Apply anyway');
+    await form.waitFor({ state: 'hidden' });
     expect(await get('/rules/r')).toMatchObject({ set: { a: '1', b: '2' } });
   });
 

@@ -38,7 +38,7 @@ auth { allow_anonymous = true, dynamic_security { enable = true } ${more} }
 async function gatewayWith(more = '', text = INITIAL): Promise<TestGateway> {
   const gateway = await testGateway(conf(more));
   const file = path.join(gateway.folder, 'tidegate.d', 'dynamic-security.json');
-  const accounts = gateway.gateway.accounts.control();
+  const accounts = gateway.gateway.accounts.control(async () => ({}));
   expect(accounts?.path).toBe(file);
   expect(await accounts?.replace(text, { user: 'test', remote: '' })).toMatchObject({ ok: true });
   return gateway;
@@ -458,7 +458,7 @@ describe('a change of users over MQTT', () => {
     writeFileSync(file, '{}');
     const [{ error }] = await admin.run({ command: 'createClient', username: 'lost', password: 'p' });
     expect(error).toContain('modified by another process');
-    expect(gateway.gateway.accounts.control()?.user('lost')).toBeUndefined();
+    expect(gateway.gateway.accounts.control(async () => ({}))?.user('lost')).toBeUndefined();
     writeFileSync(file, before);
     expect(await gateway.gateway.reload()).toMatchObject({ ok: true });
     await admin.done({ command: 'createClient', username: 'kept-again', password: 'p' });

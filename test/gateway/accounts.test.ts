@@ -56,6 +56,7 @@ describe('REST of MQTT users', () => {
     ).toBe(201);
     expect((await call('PUT', path, { password: 'first', roles: ['r'], textname: 'Ann' })).status).toBe(201);
     expect((await call('GET', path)).body.data).toEqual({
+      etag: expect.any(String),
       username: 'ann/1',
       textname: 'Ann',
       has_password: true,

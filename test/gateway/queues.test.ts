@@ -147,7 +147,7 @@ test('each action needs its role and is audited', async () => {
     { user: 'shift', method: 'GET', path: '/api/v4/queues/mqtt%3Aup/messages/export' },
     { user: 'shift', method: 'DELETE', path: `/api/v4${up}/messages`, status: 200 },
   ]);
-  expect(g.logged('WEB-NOT-CHANGED')).toMatchObject([{ method: 'DELETE', status: 409 }]);
+  expect(g.logged('WEB-NOT-CHANGED').map((one) => one?.status)).toEqual([403, 403, 403, 403, 403, 409, 403]);
   expect(g.logged('QUE-PURGED')).toEqual([{ queue: 'mqtt:up', messages: 1 }]);
   await expect(g.ctl('queue', 'move', 'mqtt:up', 'mqtt:up')).rejects.toThrow('itself');
   await expect(g.ctl('store', 'backup', join(newFolder(), 'b.db'))).rejects.toThrow('has no store');

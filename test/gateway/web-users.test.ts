@@ -80,8 +80,8 @@ test('a user that is added by REST logs in at once, and the answer holds no pass
   expect(await role(port, 'eve', 'pw-of-eve')).toBe('operator');
   const { json, text } = await call(port, 'ann', 'pw-of-ann', 'GET', '/users');
   expect(json.data).toEqual([
-    { username: 'ann', role: 'admin', hashed: false, fixed: true },
-    { username: 'eve', role: 'operator', hashed: true, fixed: false },
+    { username: 'ann', role: 'admin', hashed: false, fixed: true, etag: expect.any(String) },
+    { username: 'eve', role: 'operator', hashed: true, fixed: false, etag: expect.any(String) },
   ]);
   const config = await call(port, 'ann', 'pw-of-ann', 'GET', '/config');
   expect(`${text}${config.text}`).not.toMatch(/pw-of|\$7\$/);
@@ -118,7 +118,7 @@ test('a change that is invalid or would leave no admin is refused with its locat
     ['bob', { role: 'viewer' }, '/password'],
     ['bob', { password: 'short' }, '/password'],
     ['bob', { password: 'long enough', pass: 1 }, '/pass'],
-    ['b.b', { password: 'long enough' }, ''],
+    ['b.b', { password: 'long enough' }, '/name'],
   ] as const) {
     const { status, json } = await put(name, body);
     expect([status, json.pointer], JSON.stringify(body)).toEqual([400, pointer]);

@@ -1,11 +1,14 @@
 // Headless Chromium for console tests: locates the program, opens pages, collects their errors and takes screenshots.
-// Used by test/e2e/console.test.ts. Without Chromium, tests are skipped with `missing` as the reason.
+// A test fails if a script of its page throws, or if the page sends a change without its dry run.
+// Without Chromium, tests are skipped with `missing` as the reason.
 import { execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import os from 'node:os';
 import path from 'node:path';
-import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core';
+import { type Browser, type BrowserContextOptions, chromium, type Page, type Request } from 'playwright-core';
+import { expect } from 'vitest';
+import { allRoutes } from '../../src/admin/api/routes.ts';
 import { loadPages } from '../../src/admin/http/pages.ts';
 
 const PROGRAM = '/usr/bin/chromium';
@@ -29,7 +32,7 @@ export function launch(flags: readonly string[] = []): Promise<Browser> {
   return chromium.launch({ executablePath: PROGRAM, args: ['--no-sandbox', '--disable-gpu', ...flags] });
 }
 
-/** A page in its own session, with the errors from its console and scripts. */
+/** A page in its own session, with the errors and warnings from its console. */
 export interface Opened {
   readonly page: Page;
   readonly complaints: string[];
@@ -40,12 +43,38 @@ export async function open(browser: Browser, url: string, more: BrowserContextOp
   const page = await context.newPage();
   page.setDefaultTimeout(60_000);
   const complaints: string[] = [];
-  page.on('pageerror', (error) => complaints.push(String(error)));
+  page.on('pageerror', (error) => expect.soft(error.stack, 'an error of the page').toBeNull());
+  demandDryRuns(page);
   page.on('console', (message) => {
     if (message.type() === 'error' || message.type() === 'warning') complaints.push(message.text());
   });
   await page.goto(url);
   return { page, complaints };
+}
+
+/** The operation that a request calls, as in "PUT /rules/{name}", and whether it has a dry run. */
+export function operationOf(request: Request): { readonly id: string; readonly hasDryRun: boolean } | undefined {
+  const { pathname } = new URL(request.url());
+  const route = allRoutes(undefined).find(
+    ({ method, path }) =>
+      method === request.method() && new RegExp(`${path.replace(/\{\w+\}/g, '[^/]+')}$`).test(pathname),
+  );
+  return (
+    route && { id: `${route.method} ${route.path.replace('/api/v4', '')}`, hasDryRun: 'dry_run' in (route.query ?? {}) }
+  );
+}
+
+function demandDryRuns(page: Page): void {
+  const tried = new Set<string>();
+  page.on('request', (request) => {
+    if (request.method() === 'GET' || operationOf(request)?.hasDryRun !== true) return;
+    const url = new URL(request.url());
+    const isDry = url.searchParams.has('dry_run');
+    url.searchParams.delete('dry_run');
+    const change = `${request.method()} ${url} ${request.postData()}`;
+    if (isDry) tried.add(change);
+    else expect.soft(tried.delete(change), `a dry run before ${change}`).toBe(true);
+  });
 }
 
 export async function picture(page: Page, name: string): Promise<void> {

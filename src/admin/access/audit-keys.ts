@@ -1,4 +1,4 @@
-// What the audit trail says of a request's body: the names of its keys, and never a value. Pure.
+// What the audit trail says of a request's body: the names of its keys, and no value but that of a switch. Pure.
 import { cutText } from '../../base/text/cut.ts';
 import type { Json } from '../admin.ts';
 import { isObject } from '../http/answer.ts';
@@ -10,6 +10,7 @@ function namesIn(value: Json | undefined, levels: number): string[] {
   if (levels === 0 || !isObject(value)) return [];
   return Object.entries(value).flatMap(([name, inner]) => {
     const below = namesIn(inner, levels - 1);
+    if (levels === 1 && typeof inner === 'boolean') return `${name}=${inner}`;
     return below.length === 0 ? name : below.map((key) => `${name}.${key}`);
   });
 }

@@ -1,5 +1,5 @@
 // Audit trail of the HTTP API: one log line per action, plus recent entries for the console. Of a body, only the
-// names of its keys are recorded: it contains passwords and payloads.
+// names of its keys and its switches are recorded: it contains passwords and payloads.
 import type { Clock } from '../../base/clock.ts';
 import type { Log } from '../../base/log/log.ts';
 import { cutText } from '../../base/text/cut.ts';
@@ -25,7 +25,7 @@ export const UPLINK = 'uplink';
 
 /**
  * setup: what admins change. use: messages, clients, switches, logins. signed: all other requests of a site's
- * operators. refused: what a site did not let through to its API.
+ * operators. refused: changes for which a role was too low, and what a site did not let through to its API.
  */
 export const AUDIT_KINDS = ['setup', 'use', 'signed', 'refused'] as const;
 export type AuditKind = (typeof AUDIT_KINDS)[number];

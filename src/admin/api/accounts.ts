@@ -3,10 +3,10 @@
 // them, and each is applied atomically. Passwords arrive in plain text and are never returned.
 
 import * as v from 'valibot';
-import { phrase } from '../../base/text/phrases.ts';
+import { PHRASES, phrase } from '../../base/text/phrases.ts';
 import { RIGHTS } from '../../formats/accounts.ts';
 import type { AccountsCaller, AccountsControl, AccountsOutcome, ApiProblem, Json, JsonObject } from '../admin.ts';
-import { type Answer, done, fail, refuse } from '../http/answer.ts';
+import { type Answer, changed, fail, refuse } from '../http/answer.ts';
 import { type Call, type RouteParts, route } from '../http/route.ts';
 import {
   ANY_OBJECT,
@@ -24,6 +24,8 @@ import {
   TEXT,
   type TypeOf,
 } from '../http/schema.ts';
+import { etagOf, IF_MATCH, ifMatch } from './etag.ts';
+import { CHANGE, TRIAL_QUERY } from './keeping.ts';
 import { collect, NAME_LIST_QUERY, paged } from './paging.ts';
 
 /** A kind of entry: its names, its document and the commands that change it. */
@@ -71,6 +73,7 @@ const MQTT_USER = component(
       textdescription: v.optional(TEXT),
       disabled: v.optional(FLAG),
       has_password: v.optional(FLAG),
+      etag: v.optional(TEXT),
       roles: v.optional(assignments('rolename')),
       groups: v.optional(assignments('groupname')),
       password: v.optional(annotated(TEXT, { writeOnly: true })),
@@ -88,6 +91,7 @@ const MQTT_GROUP = component(
     textdescription: v.optional(TEXT),
     roles: v.optional(assignments('rolename')),
     clients: v.optional(assignments('username')),
+    etag: v.optional(TEXT),
   }),
 );
 export type MqttGroupJson = TypeOf<typeof MQTT_GROUP> & { readonly groupname: string };
@@ -100,6 +104,7 @@ const MQTT_ROLE = component(
     textdescription: v.optional(TEXT),
     allowwildcardsubs: v.optional(FLAG),
     acls: v.optional(arrayOf(ACL)),
+    etag: v.optional(TEXT),
   }),
 );
 export type MqttRoleJson = TypeOf<typeof MQTT_ROLE> & { readonly rolename: string };
@@ -143,15 +148,16 @@ const ROLES: Kind<MqttRoleJson> = {
   one: (accounts, name) => accounts.role(name) as MqttRoleJson | undefined,
 };
 
-function callerOf({ caller, asking }: Call<unknown>): AccountsCaller {
+function callerOf({ caller, asking }: Pick<Call, 'caller' | 'asking'>): AccountsCaller {
   return { user: caller.username, remote: asking.remote };
 }
 
 /** The response to an atomic group of commands. */
 function outcomeOf(outcome: AccountsOutcome, missing: boolean, status = 200): Answer<'account'> {
+  if (!outcome.ok && !('message' in outcome)) return changed(outcome, 'account');
   if (!outcome.ok) return fail(outcome.why === 'invalid' ? 'value' : 'unavailable', outcome.message);
   const error = outcome.responses.find((response) => response.error !== undefined)?.error;
-  if (error === undefined) return done(status);
+  if (error === undefined) return changed(outcome, 'account', status);
   return missing && / not found$/.test(String(error)) ? fail('account') : fail('value', String(error));
 }
 
@@ -170,7 +176,7 @@ const LISTED: ReadonlyMap<string, string> = new Map([
 function flawsOfRight(right: Json, index: number): ApiProblem[] {
   const { topic, priority = 0 } = Object(right);
   const flaws = [
-    ['topic', topic === '' && 'a topic filter is required'],
+    ['topic', topic === '' && PHRASES.filterRequired],
     ['priority', !Number.isSafeInteger(priority) && 'a whole number expected'],
   ] as const;
   return flaws.flatMap(([key, flaw]) => (flaw ? { pointer: `/acls/${index}/${key}`, message: `${key}: ${flaw}` } : []));
@@ -181,7 +187,7 @@ function commandsOf(kind: Kind, name: string, document: JsonObject, isNew: boole
   const { disabled, ...rest } = document;
   const keys: Record<string, Json> = {};
   for (const [key, value] of Object.entries(rest)) {
-    if (key === kind.key || key === 'has_password') continue;
+    if (key === kind.key || key === 'has_password' || key === 'etag') continue;
     if (!Object.hasOwn(kind.shape.entries, key))
       return fail('value', phrase('unknownKeyNamed', { name: key }), pointerTo(key));
     const list = LISTED.get(key);
@@ -205,10 +211,17 @@ const OF_ACCOUNTS = {
   find: ({ accounts }: RouteParts) => accounts?.() ?? fail('accounts'),
 } as const;
 
+/** The query and response of a change that can be tried. */
+const TRIED = { query: { dry_run: TRIAL_QUERY.dry_run }, reply: CHANGE.reply };
+
 function kindRoutes<Plural extends 'users' | 'groups' | 'roles', Row>(plural: Plural, kind: Kind<Row>) {
   const shape = kind.shape as Schema as Schema<unknown, Row>;
   // The compiler cannot take the parameters out of a path that is generic.
   const nameOf = ({ params }: { params: object }): string => (params as { name: string }).name;
+  const shown = (accounts: AccountsControl | null | undefined, name: string): (Row & { etag: string }) | undefined => {
+    const row = accounts ? kind.one(accounts, name) : undefined;
+    return row === undefined ? undefined : { ...row, etag: etagOf(row) };
+  };
   return [
     route(`GET /mqtt/${plural}`, {
       text: kind.text,
@@ -216,14 +229,14 @@ function kindRoutes<Plural extends 'users' | 'groups' | 'roles', Row>(plural: Pl
       query: NAME_LIST_QUERY,
       reply: paged(shape),
       handle: ({ query, found: accounts }) =>
-        collect([...kind.names(accounts)].sort(), query.search, (name) => kind.one(accounts, name) as Row, query),
+        collect([...kind.names(accounts)].sort(), query.search, (name) => shown(accounts, name) as Row, query),
     }),
     route(`GET /mqtt/${plural}/{name}`, {
       text: 'one entry by name',
       ...OF_ACCOUNTS,
       reply: { data: shape },
       handle: (call) => {
-        const data = kind.one(call.found, nameOf(call));
+        const data = shown(call.found, nameOf(call));
         return data === undefined ? fail('account') : { data };
       },
     }),
@@ -231,20 +244,25 @@ function kindRoutes<Plural extends 'users' | 'groups' | 'roles', Row>(plural: Pl
       text: 'creates it, or updates the given keys',
       ...OF_ACCOUNTS,
       body: checkedElsewhere(shape) as Schema<Partial<Row>, JsonObject>,
+      ...TRIED,
+      query: { ...TRIED.query, ...IF_MATCH },
       creates: 'if-missing',
-      handle: async (call) => {
+      handle: async (call, parts) => {
         const isNew = kind.one(call.found, nameOf(call)) === undefined;
         const commands = commandsOf(kind, nameOf(call), call.body, isNew);
         if ('status' in commands) return commands;
-        return outcomeOf(await call.found.run(commands, callerOf(call), true), false, isNew ? 201 : 200);
+        const precondition = ifMatch(call.query.if_match, () => shown(parts.accounts?.(), nameOf(call))?.etag);
+        const care = { dryRun: call.query.dry_run, precondition };
+        return outcomeOf(await call.found.run(commands, callerOf(call), true, care), false, isNew ? 201 : 200);
       },
     }),
     route(`DELETE /mqtt/${plural}/{name}`, {
       text: 'removes it',
       ...OF_ACCOUNTS,
+      ...TRIED,
       handle: async (call) => {
         const command = { command: `delete${kind.command}`, [kind.key]: nameOf(call) };
-        return outcomeOf(await call.found.run([command], callerOf(call), true), true);
+        return outcomeOf(await call.found.run([command], callerOf(call), true, { dryRun: call.query.dry_run }), true);
       },
     }),
   ];
@@ -272,6 +290,7 @@ export const ACCOUNT_ROUTES = [
   route('PUT /mqtt/default_access', {
     text: 'updates the given keys',
     ...OF_ACCOUNTS,
+    ...TRIED,
     body: checkedElsewhere(DEFAULT_ACCESS),
     handle: async (call) => {
       const { anonymous_group: group, ...access } = call.body;
@@ -279,7 +298,7 @@ export const ACCOUNT_ROUTES = [
       const acls = Object.entries(access).map(([acltype, allow]) => ({ acltype, allow }));
       if (acls.length > 0) commands.push({ command: 'setDefaultACLAccess', acls });
       if (group !== undefined) commands.push({ command: 'setAnonymousGroup', groupname: group ?? '' });
-      return outcomeOf(await call.found.run(commands, callerOf(call), true), false);
+      return outcomeOf(await call.found.run(commands, callerOf(call), true, { dryRun: call.query.dry_run }), false);
     },
   }),
   route('GET /mqtt/dynamic_security', {

@@ -5,7 +5,7 @@ import type { BridgeView, Json, JsonObject } from '../admin.ts';
 import { isObject } from '../http/answer.ts';
 
 /** Fields shown with a bridge that are not part of its block. */
-const SHOWN = new Set(['type', 'name', 'state', 'last_error']);
+const SHOWN = new Set(['type', 'name', 'state', 'last_error', 'etag']);
 
 /** Removes null members: like omitted ones, they mean the default. */
 function withoutNulls(value: Json): Json {
@@ -26,7 +26,7 @@ export function wantedBlock(document: JsonObject, enable: boolean, view: BridgeV
   block.enable = enable;
   for (const [key, value] of Object.entries(document)) {
     const onlyShown =
-      view === null ? key === 'type' || key === 'name' : SHOWN.has(key) || Object.hasOwn(view.status, key);
+      view === null ? ['type', 'name', 'etag'].includes(key) : SHOWN.has(key) || Object.hasOwn(view.status, key);
     if (value === null || (onlyShown && !(view !== null && Object.hasOwn(view.config, key)))) continue;
     block[key] = withoutNulls(value);
   }

@@ -23,6 +23,7 @@ import {
   type TypeOf,
 } from '../http/schema.ts';
 import { wantedBlock } from './bridge-document.ts';
+import { etagOf, IF_MATCH, ifMatch } from './etag.ts';
 import { CHANGE, caution } from './keeping.ts';
 
 /** A name that is safe in a configuration file, a metric label and a URL. */
@@ -76,6 +77,7 @@ const BRIDGE_STATUS = component(
     enable: FLAG,
     state: TEXT,
     last_error: v.nullable(TEXT),
+    etag: v.optional(TEXT),
     effective_clientid: TEXT,
     endpoints: arrayOf(ENDPOINT),
     peers: arrayOf(PEER),
@@ -125,6 +127,7 @@ export function shown(view: BridgeView): BridgeStatusJson {
     enable: view.enabled,
     state: view.state,
     last_error: view.lastError,
+    etag: etagOf(view.config),
   };
 }
 
@@ -197,15 +200,18 @@ export function bridgeRoutes(kind: BridgeRef['kind']) {
       text: 'replaces the configuration of a bridge',
       role: 'admin',
       ...change,
+      query: { ...change.query, ...IF_MATCH },
       body: document,
       handle: async ({ query, caller, body, found: view }, { bridges }) => {
         if (body.name !== undefined && body.name !== view.name) return fail('value', 'name cannot change', '/name');
         if (body.type !== undefined && body.type !== view.direction)
           return fail('value', 'type cannot change', '/type');
-        return changed(
-          await bridges.change(view, wantedBlock(body, view.enabled, view), ...caution({ query, caller })),
-          'bridge',
-        );
+        const etag = (): string | undefined => {
+          const now = bridges.get(view);
+          return now ? etagOf(now.config) : undefined;
+        };
+        const care = caution({ query, caller }, ifMatch(query.if_match, etag));
+        return changed(await bridges.change(view, wantedBlock(body, view.enabled, view), ...care), 'bridge');
       },
     }),
     route(`DELETE /${kind}/bridges/{name}`, {

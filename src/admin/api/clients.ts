@@ -5,7 +5,7 @@ import * as v from 'valibot';
 import type { ClientView, SubscriptionView } from '../../broker/broker.ts';
 import { matches, parseShare } from '../../mqtt/topic.ts';
 import type { ConsoleOptions } from '../admin.ts';
-import { done, fail } from '../http/answer.ts';
+import { fail } from '../http/answer.ts';
 import { type Call, route } from '../http/route.ts';
 import {
   annotated,
@@ -204,8 +204,15 @@ export const CLIENT_ROUTES = [
       ),
     },
     errors: ['client'],
-    handle: ({ params, query: { session } }, { broker }) =>
-      broker.kick(params.id, session === '1' || session === 'true') ? done() : fail('client'),
+    // `dropped`: the messages that have ended with the session.
+    reply: { data: v.object({ disconnected: FLAG, session_ended: FLAG, dropped: INT }) },
+    handle: ({ params: { id }, query: { session } }, { broker }) => {
+      const before = broker.client(id);
+      if (before === undefined || !broker.kick(id, session === '1' || session === 'true')) return fail('client');
+      const isEnded = broker.client(id) === undefined;
+      const dropped = isEnded ? before.queued + before.inflight : 0;
+      return { data: { disconnected: before.connected, session_ended: isEnded, dropped } };
+    },
   }),
   route('GET /clients/username/{username}', {
     text: 'clients of one user',

@@ -49,6 +49,8 @@ export const KEPT = component(
     differences: v.optional(arrayOf(DIFFERENCE)),
     cuts: v.optional(arrayOf(CUT)),
     restarts: v.optional(arrayOf(TEXT)),
+    clients_dropped: v.optional(INT),
+    disconnects: v.optional(arrayOf(v.object({ client_id: TEXT, reason: TEXT }))),
     confirm_in_ms: v.optional(INT),
     /** The id of the trial that it is part of. */
     trial: v.optional(TEXT),
@@ -103,6 +105,6 @@ export function cautionOf({ query, caller }: ChangeCall): Caution {
 }
 
 /** The last arguments of a change. */
-export function caution(call: ChangeCall): [keep: boolean, caution: Caution] {
-  return [call.query.keep === true, cautionOf(call)];
+export function caution(call: ChangeCall, precondition?: Caution['precondition']): [keep: boolean, caution: Caution] {
+  return [call.query.keep === true, { ...cautionOf(call), precondition }];
 }

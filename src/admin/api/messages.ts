@@ -1,6 +1,7 @@
 // REST: published messages as server-sent events. Streams expire, so that rights are rechecked.
 import { FilterReceiver } from '../../mqtt/filter-receiver.ts';
 import type { Publication } from '../../mqtt/message.ts';
+import { writeProperties } from '../../mqtt/message-json.ts';
 import { fail } from '../http/answer.ts';
 import { eventStream, type StreamLimits } from '../http/event-stream.ts';
 import { route } from '../http/route.ts';
@@ -25,6 +26,7 @@ export interface LiveMessage {
   readonly from: string;
   readonly bridge: string | null;
   readonly content_type: string | null;
+  readonly properties: Readonly<Record<string, unknown>>;
   readonly bytes: number;
   readonly cut?: boolean;
   readonly payload?: string;
@@ -41,6 +43,7 @@ function liveMessage(publication: Publication, time: number): LiveMessage {
     from: origin.clientId,
     bridge: origin.bridge,
     content_type: publication.properties?.contentType ?? null,
+    properties: writeProperties(publication.properties),
     ...payloadStart(buffer.subarray(publication.payloadStart, publication.payloadEnd), MAX_PAYLOAD),
   };
 }

@@ -17,6 +17,7 @@ import {
   TEXT,
   type TypeOf,
 } from '../http/schema.ts';
+import { PROXY_WAY, proxyWays } from './proxy-routes.ts';
 
 const UPSTREAM_SERVER = v.object({
   server: TEXT,
@@ -55,8 +56,14 @@ export const PROXY_ROUTES = [
     reply: { data: arrayOf(UPSTREAM) },
     handle: (_, { proxy }) => ({ data: (proxy?.upstreams() ?? []) as UpstreamJson[] }),
   }),
+  route('GET /proxy/routes', {
+    text: 'where each proxy sends which clients, in the order in which it decides',
+    role: 'viewer',
+    reply: { data: arrayOf(PROXY_WAY) },
+    handle: (_, { config }) => ({ data: proxyWays(config.view()) }),
+  }),
   route('POST /proxy/upstreams/{name}/drain', {
-    text: 'takes a server out of its pool or puts it back; its connections stay open',
+    text: 'takes a server out of its pool until the next restart, or puts it back; its connections stay open',
     role: 'operator',
     body: given(v.object({ server: FILLED, drain: FLAG })),
     errors: ['upstream'],

@@ -2,8 +2,9 @@
 // rules.<name>; validation is left to the schema and the engine.
 
 import * as v from 'valibot';
-import type { OneTrial, RuleTrial, SilentTopic } from '../../addons/rules/rules.ts';
-import type { JsonObject, RunningRuleView } from '../admin.ts';
+import type { OneTrial, RuleSample, RuleTrial, SilentTopic } from '../../addons/rules/rules.ts';
+import { PHRASES } from '../../base/text/phrases.ts';
+import type { JsonObject, RuleControl, RunningRuleView } from '../admin.ts';
 import { changed, done, fail, isObject, refuse } from '../http/answer.ts';
 import { type RouteParts, route } from '../http/route.ts';
 import {
@@ -28,6 +29,7 @@ import {
   whole,
 } from '../http/schema.ts';
 import { NAME } from './bridges.ts';
+import { etagOf, IF_MATCH, ifMatch } from './etag.ts';
 import { CHANGE, caution } from './keeping.ts';
 import { collect, PAGE_QUERY, paged, searchIn } from './paging.ts';
 import { payloadFields } from './text.ts';
@@ -48,6 +50,7 @@ const RULE_FIELDS = {
   silent: v.optional(INT),
   series: v.optional(INT),
   untimed: v.optional(INT),
+  etag: v.optional(TEXT),
 };
 /** The other members are the keys of the rule's block. */
 const RULE_STATUS = open(RULE_FIELDS);
@@ -117,7 +120,8 @@ const OUTCOME = {
 const RULE_OUTCOME = v.object(OUTCOME);
 export type RuleOutcomeJson = TypeOf<typeof RULE_OUTCOME>;
 
-const LIVE_OUTCOME = v.object({ from: v.object(SAMPLE), ...OUTCOME });
+/** With `window`, it stands for all `messages` of a topic, and `from` is the first. */
+const LIVE_OUTCOME = v.object({ from: v.object(SAMPLE), messages: v.optional(INT), ...OUTCOME });
 export type LiveOutcomeJson = TypeOf<typeof LIVE_OUTCOME>;
 
 function shown({
@@ -144,7 +148,16 @@ function shown({
   const counts = { matched, passed, dropped: { ...dropped }, ...(watched !== undefined && { watched, silent }) };
   const nulls = failedColumns === undefined ? {} : { failed_columns: failedColumns };
   const windows = series === undefined ? {} : { series, untimed };
-  return { ...counts, ...nulls, ...windows, last_error: error, ...document, name, enable: enabled };
+  return {
+    ...counts,
+    ...nulls,
+    ...windows,
+    last_error: error,
+    ...document,
+    name,
+    enable: enabled,
+    etag: etagOf(config),
+  };
 }
 
 function silentRow({ topic, lastMs }: SilentTopic): SilentTopicJson {
@@ -172,6 +185,30 @@ function outcomeFields(result: OneTrial): Omit<ItemOutcomeJson, 'key'> {
   return { ...fields, ...payloadFields(payload, 'payload') };
 }
 
+function liveRow({ topic, qos, payload }: RuleSample, result: RuleTrial): LiveOutcomeJson {
+  return { from: { topic, qos, ...payloadFields(payload, 'payload') }, ...triedFields(result) };
+}
+
+function hasWindow(rules: RuleControl, rule: string | JsonObject): boolean {
+  const document = typeof rule === 'string' ? rules.list().find(({ name }) => name === rule)?.config : rule;
+  return Number.parseFloat(String(document?.window)) > 0;
+}
+
+/** A window sums up the messages of a topic, so they are tried together. */
+async function windowsOf(
+  rules: RuleControl,
+  rule: string | JsonObject,
+  samples: readonly RuleSample[],
+): Promise<LiveOutcomeJson[]> {
+  const rows: LiveOutcomeJson[] = [];
+  for (const topic of new Set(samples.map((sample) => sample.topic))) {
+    const [first, ...rest] = samples.filter((sample) => sample.topic === topic);
+    const tried = await rules.test({ rule, sample: { ...first, further: rest.map(({ payload }) => payload) } });
+    if (tried.ok) rows.push({ ...liveRow(first, tried.result), messages: rest.length + 1 });
+  }
+  return rows;
+}
+
 const OF_RULES = { errors: ['rules', 'rule'], find: ({ rules }: RouteParts) => rules ?? fail('rules') } as const;
 
 export const RULE_ROUTES = [
@@ -197,11 +234,9 @@ export const RULE_ROUTES = [
       if (live !== undefined) {
         const watched = await rules.watch(rule, live.seconds * 1000, live.count);
         if (!watched.ok) return refuse(watched.problems, '/rule');
-        const data = watched.results.map(({ sample, result }) => ({
-          from: { topic: sample.topic, qos: sample.qos, ...payloadFields(sample.payload, 'payload') },
-          ...triedFields(result),
-        }));
-        return { data };
+        const samples = watched.results.map(({ sample }) => sample);
+        if (hasWindow(rules, rule)) return { data: await windowsOf(rules, rule, samples) };
+        return { data: watched.results.map(({ sample, result }) => liveRow(sample, result)) };
       }
       if (topic === undefined) return fail('missing', 'topic', '/topic');
       const [payload, ...further] = body.payloads?.map((text) => Buffer.from(text)) ?? [
@@ -245,13 +280,21 @@ export const RULE_ROUTES = [
     role: 'admin',
     ...OF_RULES,
     ...CHANGE,
+    query: { ...CHANGE.query, ...IF_MATCH },
     body: DOCUMENT,
     creates: 'if-missing',
     handle: async ({ params: { name }, query, caller, body, found: rules }) => {
       const named = check(NAME, name, 'name');
       if ('id' in named) return refusal(named);
-      const isNew = rules.list().every((rule) => rule.name !== name);
-      return changed(await rules.put(name, wanted(body), ...caution({ query, caller })), 'rule', isNew ? 201 : 200);
+      if (name === 'repub') return fail('value', PHRASES.repubName, '/name');
+      const etag = (): string | undefined =>
+        rules
+          .list()
+          .filter((rule) => rule.name === name)
+          .map(shown)[0]?.etag;
+      const status = etag() === undefined ? 201 : 200;
+      const care = caution({ query, caller }, ifMatch(query.if_match, etag));
+      return changed(await rules.put(name, wanted(body), ...care), 'rule', status);
     },
   }),
   route('DELETE /rules/{name}', {

@@ -4,6 +4,7 @@
 
 import * as v from 'valibot';
 import { PHRASES } from '../../base/text/phrases.ts';
+import type { Json, JsonObject } from '../admin.ts';
 import { changed, done, isObject } from '../http/answer.ts';
 import { route } from '../http/route.ts';
 import {
@@ -65,6 +66,15 @@ const KEY_INFO = component(
 );
 export type KeyInfo = TypeOf<typeof KEY_INFO>;
 
+const STALE = { ok: false, why: 'stale' } as const;
+
+/** @param expected values by key, as GET /config has shown them; null for a key that is not there */
+function holds(tree: JsonObject, expected: JsonObject = {}): boolean {
+  const shown = (key: string): Json =>
+    key.split('.').reduce<Json>((block, name) => (isObject(block) ? (block[name] ?? null) : null), tree);
+  return Object.entries(expected).every(([key, value]) => JSON.stringify(shown(key)) === JSON.stringify(value));
+}
+
 export const SETTING_ROUTES = [
   route('GET /config/keys', {
     text: 'every key of the configuration: type, text, default',
@@ -79,15 +89,19 @@ export const SETTING_ROUTES = [
     handle: (_, { config }) => ({ data: { file: config.keptFile?.() ?? null } }),
   }),
   route('POST /config', {
-    text: 'sets keys until the next restart or keeps them, or only checks them',
+    text: 'sets keys until the next restart or keeps them, or only checks them; `expected` has values that must hold',
     role: 'admin',
     query: CHANGE_QUERY,
-    body: annotated(given(v.object({ check: v.optional(FLAG, false), values: VALUES })), {
-      example: { values: { 'log.level': 'debug' } },
-    }),
+    body: annotated(
+      given(v.object({ check: v.optional(FLAG, false), values: VALUES, expected: v.optional(ANY_OBJECT) })),
+      {
+        example: { values: { 'log.level': 'debug' } },
+      },
+    ),
     reply: { data: v.optional(RELOAD_REPORT) },
     handle: async ({ query, caller, body }, { config }) => {
-      if (!body.check) return changed(await config.set(body.values, ...caution({ query, caller })), 'unavailable');
+      const care = caution({ query, caller }, () => (holds(config.view(), body.expected) ? null : STALE));
+      if (!body.check) return changed(await config.set(body.values, ...care), 'unavailable');
       const { by } = cautionOf({ query, caller });
       return config.check === undefined ? done() : changed(await config.check(body.values, by), 'unavailable');
     },

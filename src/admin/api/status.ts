@@ -6,7 +6,7 @@ import type { SubscriptionView } from '../../broker/broker.ts';
 import type { ConsoleOptions, JsonObject } from '../admin.ts';
 import { type Answer, json } from '../http/answer.ts';
 import { type ApiRoute, type RouteParts, route } from '../http/route.ts';
-import { ANY_OBJECT, arrayOf, FLAG, INT, NUMBER, TEXT, type TypeOf } from '../http/schema.ts';
+import { ANY, ANY_OBJECT, arrayOf, FLAG, INT, NUMBER, TEXT, type TypeOf } from '../http/schema.ts';
 import { residentBytes } from '../metrics/process.ts';
 import { PROMETHEUS_TYPE, renderMetrics, total } from '../metrics/prometheus.ts';
 import { TRIAL_STATUS } from '../sites/report.ts';
@@ -35,6 +35,8 @@ const NODE = v.object({
   /** The paths of the keys that a restart would take back, and of those that the open trial would. */
   not_kept: v.optional(arrayOf(arrayOf(TEXT))),
   on_trial: v.optional(arrayOf(arrayOf(TEXT))),
+  /** The keys that take effect at the next start, with the values that they have until then. */
+  waiting: v.optional(arrayOf(v.object({ key: arrayOf(TEXT), in_force: ANY }))),
   config_file: v.optional(v.nullable(TEXT)),
   node_version: TEXT,
   memory: INT,

@@ -2,12 +2,13 @@
 // so the schema validates them. Passwords arrive in plain text, are stored as hashes and are never returned.
 
 import * as v from 'valibot';
-import { phrase } from '../../base/text/phrases.ts';
-import { type ConsoleOptions, ROLES, type Role } from '../admin.ts';
+import { PHRASES, phrase } from '../../base/text/phrases.ts';
+import { type Caution, type ConsoleOptions, ROLES, type Role } from '../admin.ts';
 import { changed, fail } from '../http/answer.ts';
 import { type RawCall, type RouteParts, route } from '../http/route.ts';
 import { arrayOf, component, FLAG, given, TEXT, type TypeOf } from '../http/schema.ts';
-import { CHANGE, caution, KEEP } from './keeping.ts';
+import { etagOf, IF_MATCH, ifMatch } from './etag.ts';
+import { CHANGE, caution, KEEP, TRIAL_QUERY } from './keeping.ts';
 
 /** A name that can be a key of the configuration. */
 const NAME = /^[A-Za-z0-9_-]{1,64}$/;
@@ -15,7 +16,10 @@ const LENGTH = phrase('lengthInRange', { from: 8, to: 512 });
 const PASSWORD = v.pipe(v.string(LENGTH), v.minLength(8, LENGTH), v.maxLength(512, LENGTH));
 
 /** `fixed`: defined by http_server.username; editable only in the configuration. */
-const WEB_USER = component('WebUser', v.object({ username: TEXT, role: v.picklist(ROLES), hashed: FLAG, fixed: FLAG }));
+const WEB_USER = component(
+  'WebUser',
+  v.object({ username: TEXT, role: v.picklist(ROLES), hashed: FLAG, fixed: FLAG, etag: TEXT }),
+);
 export type WebUserJson = TypeOf<typeof WEB_USER>;
 
 /** Whether an admin remains if `name` gets `role` (null = removed). */
@@ -23,14 +27,19 @@ function leavesAdmin({ settings }: ConsoleOptions, name: string, role: Role | nu
   return role === 'admin' || settings().users.some((user) => user.role === 'admin' && user.username !== name);
 }
 
+/** A form shows only the role, and a password that is left out stays. */
+function isAsSeen({ settings }: ConsoleOptions, name: string, etag: string | undefined): Caution['precondition'] {
+  return ifMatch(etag, () => settings().users.flatMap((user) => (user.username === name ? etagOf(user.role) : []))[0]);
+}
+
 /** A change of the user named by the path; only those in http_server.users can be changed here. */
 const ON_USER = {
   role: 'admin',
-  query: { keep: KEEP },
+  query: { keep: KEEP, dry_run: TRIAL_QUERY.dry_run, ...IF_MATCH },
   reply: CHANGE.reply,
   errors: ['user', 'denied'],
   find: ({ config, settings }: RouteParts, { params: { name } }: RawCall) => {
-    if (!NAME.test(name)) return fail('value', 'a name must consist of at most 64 letters, digits, _ and -');
+    if (!NAME.test(name)) return fail('value', PHRASES.userName, '/name');
     if (config.current().httpServer?.username === name)
       return fail('denied', 'the user of http_server.username is changed in the configuration');
     return settings().users.find(({ username }) => username === name);
@@ -50,6 +59,7 @@ export const USER_ROUTES = [
         role,
         hashed,
         fixed: username === first,
+        etag: etagOf(role),
       }));
       return { data, auth_type: authType };
     },
@@ -62,7 +72,7 @@ export const USER_ROUTES = [
     handle: async ({ params: { name }, query, caller, body, found: user }, parts) => {
       const { role = user?.role ?? 'viewer', password } = body;
       if (user === undefined && password === undefined) return fail('missing', 'password', '/password');
-      if (!leavesAdmin(parts, name, role)) return fail('value', 'there would be no admin', '/role');
+      if (!leavesAdmin(parts, name, role)) return fail('value', PHRASES.noAdmin, '/role');
       const key = `http_server.users.${name}`;
       const values = new Map<string, string | boolean>([
         [`${key}.role`, role],
@@ -73,7 +83,7 @@ export const USER_ROUTES = [
         values.set(`${key}.password`, await parts.makeHash(password));
       }
       return changed(
-        await parts.config.set(values, ...caution({ query, caller })),
+        await parts.config.set(values, ...caution({ query, caller }, isAsSeen(parts, name, query.if_match))),
         'user',
         user === undefined ? 201 : 200,
       );
@@ -84,10 +94,13 @@ export const USER_ROUTES = [
     ...ON_USER,
     handle: async ({ params: { name }, query, caller, found: user }, parts) => {
       if (user === undefined) return fail('user');
-      if (!leavesAdmin(parts, name, null)) return fail('value', 'there would be no admin');
+      if (!leavesAdmin(parts, name, null)) return fail('value', PHRASES.noAdmin);
       // An overlay file cannot delete, so the user is disabled instead.
       return changed(
-        await parts.config.set(new Map([[`http_server.users.${name}.enable`, false]]), ...caution({ query, caller })),
+        await parts.config.set(
+          new Map([[`http_server.users.${name}.enable`, false]]),
+          ...caution({ query, caller }, isAsSeen(parts, name, query.if_match)),
+        ),
         'user',
       );
     },

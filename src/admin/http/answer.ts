@@ -55,6 +55,7 @@ export const CODES = {
   queueState: { code: 217, status: 409, text: 'not possible with this queue' },
   store: { code: 218, status: 404, text: 'this gateway has no store: persistence.path is not set' },
   reverted: { code: 219, status: 409, text: 'the change has failed its trial and was taken back' },
+  stale: { code: 220, status: 412, text: 'it was changed meanwhile, so nothing is saved' },
   upstream: { code: 206, status: 404, text: 'no such upstream or server' },
   slow: { code: 208, status: 408, text: 'the body did not arrive in time' },
   partly: { code: 209, status: 200, text: 'reloaded, but not fully applied' },
@@ -62,7 +63,7 @@ export const CODES = {
 } as const satisfies Record<string, CodeRow>;
 export type ErrorId = keyof typeof CODES;
 /** What any operation may answer without declaring it. */
-type CommonError = 'missing' | 'value' | 'query' | 'role' | 'exists' | 'unavailable' | 'reverted';
+type CommonError = 'missing' | 'value' | 'query' | 'role' | 'exists' | 'stale' | 'unavailable' | 'reverted';
 
 /** The body of a failure. `message` is the id's text and the detail. */
 export type FailureJson = {
@@ -140,9 +141,8 @@ export function changed<Id extends ErrorId>(result: ChangeResult, missing: Id, s
   if (result.ok)
     return result.report === undefined ? done(status) : json({ code: 0, data: snakeKeys(result.report) }, status);
   if (result.why === 'missing') return fail(missing);
-  if (result.why === 'exists') return fail('exists');
-  if (result.why !== 'invalid') return fail(result.why, result.message);
-  return refuse(result.problems, at);
+  if (result.why === 'invalid') return refuse(result.problems, at);
+  return 'message' in result ? fail(result.why, result.message) : fail(result.why);
 }
 
 /** Whether a parsed document is an object, not an array. */

@@ -242,9 +242,9 @@ export class App {
     if (isChange) {
       const keys = route.role === 'admin' ? keysOfBody(asked.body) : '';
       const call = [caller.username, asking.remote, route.method, target.path, answer.status, keys] as const;
-      if (isDryRun(route, target, asked.body)) this.parts.audit.noteDryRun(...call);
-      // Whoever may not make changes must not be able to push them out of the trail.
-      else this.parts.audit.note(route.role === 'admin' && caller.role === 'admin' ? 'setup' : 'use', ...call);
+      if (answer.error === 'role') this.parts.audit.note('refused', ...call);
+      else if (isDryRun(route, target, asked.body)) this.parts.audit.noteDryRun(...call);
+      else this.parts.audit.note(route.role === 'admin' ? 'setup' : 'use', ...call);
     }
     if (answer.stream !== undefined) this.streams.watch(outgoing, this.parts.access.ticket(asking, caller));
     this.finish(answer, incoming, outgoing, isChange);

@@ -38,8 +38,28 @@ export interface AccountsChange {
   readonly by: Changer | null;
 }
 
+/** What a request would make of the accounts. */
+export interface AccountsForecast {
+  /** A copy that has the change, and is never saved. */
+  readonly accounts: Accounts;
+  readonly ended: ReadonlySet<string>;
+}
+
+export interface RunOptions<Refusal> {
+  /** One failure undoes all commands. */
+  readonly whole?: boolean;
+  /** Nothing is changed, and the outcome has a `forecast`. */
+  readonly dryRun?: boolean;
+  /** Asked once all earlier requests are done. */
+  readonly precondition?: () => Refusal | null;
+}
+
 export type CommandsOutcome =
-  | { readonly ok: true; readonly responses: readonly CommandResult['response'][] }
+  | {
+      readonly ok: true;
+      readonly responses: readonly CommandResult['response'][];
+      readonly forecast?: AccountsForecast;
+    }
   /** Nothing has been changed. */
   | { readonly ok: false; readonly why: 'busy' | 'unwritable'; readonly message: string };
 
@@ -144,9 +164,15 @@ export class Accounts {
     return account.clientId === null || fitsClientId(account, clientId) ? null : 'client-id';
   }
 
-  /** Runs the commands of a request in order, with one response each. With `whole`, one failure undoes them all. */
-  run(requests: readonly unknown[], by: Changer, whole = false): Promise<CommandsOutcome> {
-    return this.inLine(async () => {
+  /** Runs the commands of a request in order, with one response each. */
+  run<Refusal = never>(
+    requests: readonly unknown[],
+    by: Changer,
+    { whole = false, dryRun = false, precondition }: RunOptions<Refusal> = {},
+  ): Promise<CommandsOutcome | Refusal> {
+    return this.inLine<Refusal>(async () => {
+      const refusal = precondition?.() ?? null;
+      if (refusal !== null) return refusal;
       const hashes = await this.hashesOf(requests);
       const draft = new BookDraft(this.current);
       const answered = await answerAll(draft, requests, hashes);
@@ -154,7 +180,10 @@ export class Accounts {
       const done = answered.flatMap(({ changed }) => changed ?? []);
       if (!draft.changed || (whole && responses.some(({ error }) => error !== undefined)))
         return { ok: true, responses };
-      return this.keep(draft, { ended: draft.ended, done, by }, responses);
+      if (!dryRun) return this.keep(draft, { ended: draft.ended, done, by }, responses);
+      const accounts = new Accounts(this.path, this.deps);
+      accounts.hold(draft.book);
+      return { ok: true, responses, forecast: { accounts, ended: draft.ended } };
     });
   }
 
@@ -200,7 +229,7 @@ export class Accounts {
     this.judge = new Judge(book);
   }
 
-  private inLine(work: () => Promise<CommandsOutcome>): Promise<CommandsOutcome> {
+  private inLine<Refusal = never>(work: () => Promise<CommandsOutcome | Refusal>): Promise<CommandsOutcome | Refusal> {
     if (this.waiting >= MOST_WAITING)
       return Promise.resolve({ ok: false, why: 'busy', message: `more than ${MOST_WAITING} requests are waiting` });
     this.waiting++;

@@ -5,6 +5,7 @@ import { type PasswordHash, verifyHash } from '../../formats/password-hash.ts';
 import { NOT_AUTHORIZED, SERVER_BUSY } from '../../mqtt/reason.ts';
 import type { Credentials, EnhancedExchange, EnhancedMethod, EnhancedStep } from '../auth.ts';
 import type { Asker, Gate } from '../gate.ts';
+import type { Realm } from '../realm.ts';
 import type { SourceAnswer } from '../source.ts';
 import type { UserTable } from '../users.ts';
 import type { Accounts } from './accounts.ts';
@@ -23,6 +24,11 @@ export class AccountUsers implements UserTable {
     this.accounts = accounts;
     this.others = others;
     this.gate = gate;
+  }
+
+  /** The same users from files, behind other accounts. */
+  with(accounts: Accounts): AccountUsers {
+    return new AccountUsers(accounts, this.others, this.gate);
   }
 
   mark(username: string): string | null {
@@ -76,6 +82,13 @@ export class AccountUsers implements UserTable {
     for (const { hash } of this.accounts.book.accounts.values()) if (hash !== null) return hash;
     return null;
   }
+}
+
+/** The realm as it would be with these accounts, for a dry run. */
+export function realmWith(realm: Realm, accounts: Accounts): Realm {
+  const { users } = realm;
+  if (realm.accounts === null) return realm;
+  return { ...realm, accounts, users: users instanceof AccountUsers ? users.with(accounts) : users };
 }
 
 /** Wraps a method to refuse every name that has an account: accounts store no keys for it. */

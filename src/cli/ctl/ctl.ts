@@ -110,8 +110,12 @@ function clients(work: Work, { search, state, limit }: ClientOptions): Promise<v
 }
 
 async function kick(work: Work, clientId: string, session: boolean): Promise<void> {
-  await work.call('DELETE /clients/{id}', { id: clientId, session: session ? '1' : undefined });
-  say(work, { client_id: clientId, kicked: true }, 'disconnected\n');
+  const { data } = await work.call('DELETE /clients/{id}', { id: clientId, session: session ? '1' : undefined });
+  // A gateway of 2.0.0 or earlier sends no data.
+  const lost = data?.dropped ? `; ${data.dropped} messages have ended with its session` : '';
+  const done =
+    data?.disconnected === false ? (data.session_ended ? 'session ended' : 'it was not connected') : 'disconnected';
+  say(work, { client_id: clientId, kicked: true }, `${done}${lost}\n`);
 }
 
 /** Topics named in one cell. */

@@ -3,7 +3,7 @@
 import type { Command } from 'commander';
 import type { ItemOutcomeJson, LiveOutcomeJson, RuleStatusJson, SilentTopicJson } from '../../admin/api/rules.ts';
 import { GatewayError } from '../../base/errors.ts';
-import { formatDuration } from '../../config/values.ts';
+import { formatDuration } from '../../base/text/units.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import { type Column, column, facts, table } from './table.ts';
 import {

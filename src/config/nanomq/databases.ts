@@ -42,11 +42,10 @@ const DATABASES: Readonly<Record<string, NanomqDatabase>> = {
 /** Leaves room for a digest and a number within the 64 characters of a name. */
 const MAX_NAME_CHARACTERS = 48;
 
-/** The kinds of which the tree has a block. With `to_table`, such a block is a rule that merely has that name. */
+/** The kinds of which the tree has a block. With `from` or `to_table`, it is a rule that merely has that name. */
 export function databaseBlocksOf(tree: BlockNode): string[] {
-  return Object.keys(DATABASES).filter(
-    (kind) => nodeAt(tree, ['rules', kind]) !== undefined && nodeAt(tree, ['rules', kind, 'to_table']) === undefined,
-  );
+  const has = (...path: string[]): boolean => nodeAt(tree, ['rules', ...path]) !== undefined;
+  return Object.keys(DATABASES).filter((kind) => has(kind) && !has(kind, 'from') && !has(kind, 'to_table'));
 }
 
 export function withDatabases(given: BlockNode, sink: Sink): BlockNode {

@@ -3,11 +3,12 @@
 // have no effect are `ignored` rows of the schema. Sources: NanoMQ 0.25.6, its documentation and example.
 
 import { basename } from 'node:path';
+import { formatSize } from '../../base/text/units.ts';
 import { MQTT } from '../schema/mqtt.ts';
 import { ACCESS, Sink } from '../sink.ts';
 import { put } from '../text/grow.ts';
 import { type BlockNode, blockAt, blockNode, formatPath, joinPath, type Member, nodeAt, textAt } from '../text/node.ts';
-import { formatSize, parseSize } from '../values.ts';
+import { parseSize } from '../values.ts';
 import { withNanomqAuth } from './auth.ts';
 import { CACHE_SIZE, withAws, withCache } from './bridges.ts';
 import { databaseBlocksOf, withDatabases } from './databases.ts';

@@ -4,10 +4,11 @@
 
 import { holdsPrivateKey } from '../../base/net/pem.ts';
 import { PHRASES, phrase } from '../../base/text/phrases.ts';
+import { formatDuration, formatSize } from '../../base/text/units.ts';
 import { oddCharacterInValue } from '../../base/text/user-text.ts';
 import { isNull, type ScalarNode } from '../text/node.ts';
 import type { TreeValue } from '../tree.ts';
-import { formatDuration, formatSize, parseDuration, parseSize, RETENTION_UNITS } from '../values.ts';
+import { parseDuration, parseSize, RETENTION_UNITS } from '../values.ts';
 import { type Key, type KeyDoc, kindOf, type Quantity, required } from './key.ts';
 import { literalSubstitution, type TextUse, unreadVariable } from './substitution.ts';
 

@@ -1,7 +1,8 @@
 // Adds explicit units to the durations in a tree. A tree uses milliseconds, while a bare number in a file has its key's
 // unit, often seconds; copied output must read back as the same duration. Pure.
+
+import { formatDuration } from '../../base/text/units.ts';
 import { isList, isTree, type TreeValue } from '../tree.ts';
-import { formatDuration } from '../values.ts';
 import type { Key } from './key.ts';
 
 /**

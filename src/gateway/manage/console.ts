@@ -45,6 +45,7 @@ export interface WebParts extends Common {
   readonly broker: Engine;
   readonly access: AccessControl;
   readonly accounts: AccountsService;
+  readonly reviewAccounts: Parameters<AccountsService['control']>[0];
   readonly bridges: BridgeControl;
   readonly rules: RuleControl;
   readonly queues: QueueControl;
@@ -258,7 +259,7 @@ export class Web {
         bridges,
         rules,
         queues: this.parts.queues,
-        accounts: () => accounts.control(),
+        accounts: () => accounts.control(this.parts.reviewAccounts),
         followAccounts: (note) =>
           accounts.follow(({ by, done }) => {
             if (by?.via !== 'mqtt') return;

@@ -4,6 +4,7 @@
 import type { Explain, ExplainQuery } from '../../admin/admin.ts';
 import type { Identity } from '../../auth/auth.ts';
 import type { AccessControl } from '../../auth/chain.ts';
+import { PHRASES } from '../../base/text/phrases.ts';
 import type { Engine } from '../../broker/broker.ts';
 
 type Explanation = ReturnType<Explain>;
@@ -14,6 +15,11 @@ export function explainer(broker: Engine, access: AccessControl, owner: () => 'u
     const { action, topic, ...asked } = query;
     const { listener, username } = asked;
     const known = broker.identity(query.clientId);
+    const realm = access.realm(listener);
+    const bar = realm.accounts?.bar(username, query.clientId) ?? null;
+    if (bar === 'disabled') return { allowed: false, rule: PHRASES.accountDisabled };
+    // The client id of CONNECT is not known any more once the user name has replaced it.
+    if (bar !== null && !realm.useUsernameAsClientId) return { allowed: false, rule: PHRASES.accountBound };
     if (action === 'connect') return connecting(query, known, access, owner());
     const same = known?.username === username && known.listener === listener;
     if (same) return access.absentees.access(known).authorizer.explain(known, action, topic);

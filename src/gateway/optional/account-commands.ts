@@ -2,7 +2,7 @@
 // if accounts are configured. Source: the interface of mosquitto's dynamic security plugin.
 
 import type { AccountsControl, AccountsOutcome, ClusterControl, JsonObject } from '../../admin/admin.ts';
-import type { Accounts, Changer, CommandsOutcome } from '../../auth/accounts/accounts.ts';
+import type { Accounts, AccountsForecast, Changer, CommandsOutcome } from '../../auth/accounts/accounts.ts';
 import { MOST_COMMANDS, MOST_REQUEST_BYTES } from '../../auth/accounts/accounts.ts';
 import { members } from '../../auth/accounts/commands.ts';
 import { shownAccount, shownGroup, shownRole } from '../../auth/accounts/shown.ts';
@@ -27,8 +27,8 @@ export class AccountCommands {
     this.cluster = cluster;
   }
 
-  /** For the REST API. */
-  control(accounts: Accounts): AccountsControl {
+  /** For the REST API. @param review makes the report of a dry run */
+  control(accounts: Accounts, review: (forecast: AccountsForecast) => Promise<JsonObject>): AccountsControl {
     const { book } = accounts;
     return {
       path: accounts.path,
@@ -52,7 +52,14 @@ export class AccountCommands {
         ...Object.fromEntries(DEFAULTS.map((kind) => [kind, book.defaults[kind]])),
         anonymous_group: book.anonymousGroup,
       }),
-      run: async (commands, by, whole) => told(await accounts.run(commands, { ...by, via: 'http' }, whole)),
+      run: async (commands, by, whole, caution) => {
+        const outcome = await accounts.run(commands, { ...by, via: 'http' }, { ...caution, whole });
+        if (!outcome.ok) return outcome;
+        const report = caution?.dryRun
+          ? { ...(outcome.forecast && (await review(outcome.forecast))), dryRun: true }
+          : undefined;
+        return { ...told(outcome), report };
+      },
       text: () => accounts.text(),
       replace: async (text, by) => {
         try {

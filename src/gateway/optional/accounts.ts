@@ -1,8 +1,8 @@
 // Wires run-time users, groups and roles into the gateway, and enforces revocations immediately, also those of an LDAP
 // directory. The logic is in auth/accounts/, and account-commands.ts takes the commands.
 
-import type { AccountsControl, ClusterControl } from '../../admin/admin.ts';
-import type { AccountsChange } from '../../auth/accounts/accounts.ts';
+import type { AccountsControl, ClusterControl, JsonObject } from '../../admin/admin.ts';
+import type { Accounts, AccountsChange, AccountsForecast } from '../../auth/accounts/accounts.ts';
 import { CONTROL_TOPIC } from '../../auth/authorizer.ts';
 import type { AccessControl } from '../../auth/chain.ts';
 import { errorText } from '../../base/errors.ts';
@@ -10,6 +10,7 @@ import { type Log, limitLog } from '../../base/log/log.ts';
 import type { Engine, LocalClient } from '../../broker/broker.ts';
 import type { Publication } from '../../mqtt/message.ts';
 import { type Common, type Part, type Prepared, started, type Transition } from '../lifecycle.ts';
+import { NAMED_CLIENTS } from '../running.ts';
 import type { AccountCommands } from './account-commands.ts';
 
 type Noted = (change: AccountsChange) => void;
@@ -88,10 +89,18 @@ export class AccountsService {
     this.client = null;
   }
 
-  /** For the REST API; null if accounts are not configured. */
-  control(): AccountsControl | null {
-    const { accounts } = this.access;
-    return accounts === null ? null : started(this.commands).control(accounts);
+  /** For the REST API; null if accounts are not configured. @param cutsOf says what other accounts would cut */
+  control(cutsOf: (accounts: Accounts) => Promise<JsonObject>): AccountsControl | null {
+    const { access, broker } = this;
+    const review = async ({ accounts, ended }: AccountsForecast): Promise<JsonObject> => {
+      const ending = [...broker.clients()].filter(
+        (one) => one.connected && access.ends(one.listener, one.username, ended),
+      );
+      const reason = 'the user would be removed or changed';
+      const disconnects = ending.slice(0, NAMED_CLIENTS).map(({ clientId }) => ({ clientId, reason }));
+      return { ...(await cutsOf(accounts)), clientsDropped: ending.length, disconnects };
+    };
+    return access.accounts === null ? null : started(this.commands).control(access.accounts, review);
   }
 
   /** Calls `note` for each change made over MQTT, until the returned function is called. */

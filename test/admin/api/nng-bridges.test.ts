@@ -35,6 +35,7 @@ describe('bridges', () => {
       last_error: 'address in use',
       peers: [],
       ...config,
+      etag: expect.any(String),
     };
     expect((await call('GET', '/bridges')).json.data).toEqual([expected]);
     expect((await call('GET', '/bridges/b1')).json.data).toEqual(expected);

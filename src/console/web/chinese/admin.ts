@@ -148,7 +148,6 @@ export const ADMIN_WORDS: Readonly<Record<string, string>> = {
   Warnings: '警告',
   'Nothing is changed yet. Is this what you want?': '尚未做任何更改。这是您想要的吗？',
   'On trial: it is taken back unless you confirm it.': '试运行中：若不确认，将被撤销。',
-  'Save anyway': '仍然保存',
   'The page was not connected here, so entries may be missing.': '页面在此处曾断开连接，可能缺少条目。',
   'Not shown here: {n}': '此处未显示：{n}',
   Paused: '已暂停',
@@ -166,4 +165,31 @@ export const ADMIN_WORDS: Readonly<Record<string, string>> = {
   done: '已完成',
   'Keys sent': '发送的键',
   'None yet. Without a store, this list begins anew at each start.': '暂无。没有存储时，此列表在每次启动时重新开始。',
+  'End the session': '结束会话',
+  'End the session of {n}': '结束 {n} 的会话',
+  'End the session of {n}?': '结束 {n} 的会话？',
+  'The session of {name} has ended. Messages dropped: {n}': '{name} 的会话已结束。丢弃的消息：{n}',
+  'The session ends with its subscriptions. Messages that would be dropped: {n}':
+    '会话及其订阅将一并结束。将被丢弃的消息：{n}',
+  '{name} was not connected.': '{name} 并未连接。',
+  'Reset {key} to its default': '将 {key} 恢复为默认值',
+  'Still in force: {n}': '当前仍生效：{n}',
+  'no effect: not kept, and needs a restart': '无效果：未保留，且需要重启',
+  'waits for a restart': '等待重启',
+  'none of': '不含',
+  'only the topics': '仅限主题',
+  '{n} removed.': '已删除 {n}。',
+  'Only the newest {n} are shown.': '仅显示最新的 {n} 条。',
+  'Without a login, only root and the account of the gateway are admins. Make the first user with:':
+    '未设登录时，只有 root 和网关自己的账户是管理员。请在其所在机器上创建第一个用户：',
+  'No login: root and the account of the gateway are admins, and other accounts of this machine are operators.':
+    '无需登录：root 和网关自己的账户是管理员，本机的其他账户是操作员。',
+  series: '个序列',
+  'without a usable time': '条没有可用的时间',
+  'one message on each line': '每行一条消息',
+  'With auth.dynamic_security, users, groups and roles are managed here.':
+    '启用 auth.dynamic_security 后，可在此管理用户、组和角色。',
+  'The users of a password file can still log in, but may do only what an ACL grants them.':
+    '密码文件中的用户仍可登录，但只能执行 ACL 授予他们的操作。',
+  'no ACL': '没有 ACL',
 };

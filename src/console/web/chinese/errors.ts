@@ -7,6 +7,7 @@ export const ERRORS: Readonly<Partial<Record<ErrorId, string>>> = {
   section: '没有这个配置段',
   unavailable: '当前无法执行',
   reverted: '变更未通过试运行，已撤回',
+  stale: '它在此期间已被修改，因此未保存',
   path: '没有这个路径',
   method: '该路径不支持此方法',
   credentials: '用户名或密码错误',

@@ -5,6 +5,7 @@ import { GAP, PHRASES, type PhraseId } from '../../../base/text/phrases.ts';
 import { CHINESE } from '../chinese/chinese.ts';
 import { SYSTEM_ERRORS } from '../chinese/errors.ts';
 import { CHINESE_PHRASES } from '../chinese/phrases.ts';
+import { REFUSAL_WORDS } from '../chinese/refusals.ts';
 
 /** Longer text is not translated; no sentence is this long. */
 const MAX_TEXT = 600;
@@ -18,20 +19,22 @@ function patternOf(template: string): RegExp {
   return new RegExp(`^${template.replace(/[.*+?^$()|[\]\\]/g, '\\$&').replace(GAP, group)}$`, 's');
 }
 
-const literalLength = (id: PhraseId): number => PHRASES[id].replace(GAP, '').length;
-/** The most specific first. */
-const PATTERNS = (Object.keys(PHRASES) as PhraseId[])
-  .sort((a, b) => literalLength(b) - literalLength(a))
-  .map((id) => [id, patternOf(PHRASES[id])] as const);
+const literalLength = (template: string): number => template.replace(GAP, '').length;
+/** Each with its key in a table of translations, the most specific first. */
+const PATTERNS = [...Object.entries(PHRASES), ...Object.keys(REFUSAL_WORDS).map((text) => [text, text])]
+  .sort(([, a], [, b]) => literalLength(b) - literalLength(a))
+  .map(([key, template]) => [key, patternOf(template)] as const);
 
 function translatePhrase(text: string): string | null {
-  for (const [id, pattern] of PATTERNS) {
+  for (const [key, pattern] of PATTERNS) {
     const found = pattern.exec(text);
     if (found === null) continue;
     const values: Record<string, string | null> = { ...found.groups };
     for (const name of NESTED) if (name in values) values[name] = translatePhrase(values[name] ?? '');
+    if (typeof values.reason === 'string') values.reason = translate(values.reason) ?? values.reason;
+    const chinese = CHINESE_PHRASES[key as PhraseId] ?? REFUSAL_WORDS[key];
     if (!Object.values(values).includes(null))
-      return CHINESE_PHRASES[id]?.replace(GAP, (_, name: string) => values[name] ?? '') ?? null;
+      return chinese?.replace(GAP, (_, name: string) => values[name] ?? '') ?? null;
   }
   return null;
 }
@@ -47,6 +50,6 @@ function translate(text: string): string | null {
 export function inChinese(text: string): string {
   if (text.length > MAX_TEXT) return text;
   // "qos: 0 to 2 expected": key, sentence.
-  const parts = text.split(': ').map((part) => translate(part) ?? part);
-  return translate(text) ?? parts.join('：');
+  const [first, ...rest] = text.split(': ');
+  return translate(text) ?? (rest.length === 0 ? text : `${translate(first) ?? first}：${inChinese(rest.join(': '))}`);
 }

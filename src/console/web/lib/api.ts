@@ -4,17 +4,18 @@
 import type { Role } from '../../../admin/admin.ts';
 import type { MeJson } from '../../../admin/api/session.ts';
 import {
-  type ApiCall,
   ApiError,
   type ApiRequest,
   type InputArgument,
   type InputOf,
   type OperationId,
+  type ReplyOf,
   readReply,
   requestOf,
 } from '../../../admin/client.ts';
 import { PHRASES } from '../../../base/text/phrases.ts';
 import { ERRORS } from '../chinese/errors.ts';
+import { hrefOf, place } from './route.ts';
 import { createStore } from './store.ts';
 import { answerText, language, t } from './words.ts';
 
@@ -65,24 +66,44 @@ async function send({ method, target, body }: ApiRequest): Promise<[status: numb
   }
 }
 
+/** The operations that have a dry run. They change the configuration or the accounts, and go through lib/change.ts. */
+export type ChangeId = { [Id in OperationId]: 'dry_run' extends keyof InputOf<Id> ? Id : never }[OperationId];
+export type CallId = Exclude<OperationId, ChangeId>;
+
 /** Throws ApiError. */
-export const call: ApiCall = async (id, ...[input]) => {
-  const reply = readReply<typeof id>(...(await send(requestFor(id, input))));
-  if (!id.startsWith('GET') && !id.endsWith('/test')) changes.set(changes.get() + 1);
+export function call<Id extends CallId>(id: Id, ...[input]: InputArgument<Id>): Promise<ReplyOf<Id>> {
+  return exchange(id, input);
+}
+
+/** For call() and lib/change.ts. */
+export async function exchange<Id extends OperationId>(id: Id, input: object = {}): Promise<ReplyOf<Id>> {
+  const reply = readReply<Id>(...(await send(requestFor(id, input))));
+  if (!id.startsWith('GET') && !id.endsWith('/test') && !('dry_run' in input)) changes.set(changes.get() + 1);
   if (!(reply instanceof ApiError)) return reply;
   if (reply.status === 401 && id !== 'POST /login') lacksUser.set(reply.detail === PHRASES.firstUser);
   if (reply.status === 401 && id !== 'POST /login' && me.get() !== undefined) me.set(null);
   throw reply;
-};
+}
 
 /** Finds out who is logged in. */
 export async function whoAmI(): Promise<void> {
+  await followLoginLink();
   try {
     me.set((await call('GET /me')).data);
   } catch (error) {
     me.set(null);
     if (error instanceof ApiError && error.status !== 401) throw error;
   }
+}
+
+/** Where the system cannot name a caller's account, the start prints a link to "#/login/TOKEN". */
+async function followLoginLink(): Promise<void> {
+  const { page, rest: token } = place.get();
+  if (page !== 'login') return;
+  // The token must not stay in the browser's history.
+  location.replace(hrefOf('overview'));
+  // After a link of an earlier start, the page says who the user is instead.
+  await login({ token }).catch(() => {});
 }
 
 export async function login(body: InputOf<'POST /login'>['body']): Promise<void> {
@@ -101,6 +122,9 @@ export async function logout(): Promise<void> {
   left.set(true);
   me.set(null);
 }
+
+/** The command that makes the first user. */
+export const FIRST_USER = 'tidegate ctl user set admin --role admin --keep';
 
 /** The error message, in the page's language. */
 export function textOf(error: unknown): string {

@@ -35,7 +35,10 @@ export function usePages<Row, Cursor>(
       setNext(page.meta.next);
       setError(null);
     } catch (problem) {
-      if (turn === latest.current) setError(problem);
+      if (turn !== latest.current) return;
+      // The rows so far belong to another key.
+      if (cursor === undefined) setRows(null);
+      setError(problem);
     }
   };
   useEffect(() => {

@@ -3,6 +3,7 @@ import { useRef, useState } from 'preact/hooks';
 import type { ApiProblem } from '../../../admin/admin.ts';
 import { ApiError } from '../../../admin/client.ts';
 import { textOf } from './api.ts';
+import { Declined } from './change.ts';
 
 /** Messages by the name of their field. */
 export type Problems = ReadonlyMap<string, string>;
@@ -57,7 +58,7 @@ export function useAction<Input extends unknown[], T>(work: (...input: Input) =>
     };
     work(...input).then(
       (value) => end({ value }),
-      (error: unknown) => end({ error }),
+      (error: unknown) => end(error instanceof Declined ? {} : { error }),
     );
   };
   return { ...(state.key === key ? state : { ...idle, busy: state.busy }), run };

@@ -2,10 +2,10 @@
 // open only while their page is shown. Streams are closed while the tab is hidden, because a browser allows only six
 // connections per host.
 import { useEffect, useState } from 'preact/hooks';
-import type { DataOf, InputArgument, InputOf, OperationId, ReplyOf } from '../../../admin/client.ts';
+import { ApiError, type DataOf, type InputArgument, type InputOf, type ReplyOf } from '../../../admin/client.ts';
 import type { StatsJson } from '../../../admin/event-feed.ts';
 import { Backoff } from '../../../base/backoff.ts';
-import { call, urlOf } from './api.ts';
+import { type CallId, call, urlOf } from './api.ts';
 import { SampleSeries } from './rates.ts';
 import { createStore, useStore } from './store.ts';
 import { tracksOf } from './tracks.ts';
@@ -52,7 +52,9 @@ export class Stream {
     this.onLink('connecting');
     const source = new EventSource(this.path);
     this.source = source;
-    source.onopen = () => {
+    source.onopen = (event) => {
+      // The gateway's own event of this name arrives here too.
+      if (event instanceof MessageEvent) return;
       if (this.hasOpened) this.handlers.gap?.(undefined as never);
       this.hasOpened = true;
       this.onLink('open');
@@ -220,17 +222,27 @@ export interface Fetched<T> {
   reload(): void;
 }
 
-/** Loads data when `key` changes, every `everyMs` while the tab is visible, when it is outdated, and on reload(). */
+/**
+ * Loads data when `key` changes, every `everyMs` while the tab is visible, when it is outdated, and on reload().
+ * A failure leaves the last value only if that was loaded for the same key, and its subject still exists.
+ */
 export function useLoaded<T>(load: () => Promise<T>, key: string, everyMs = 0): Fetched<T> {
-  const [state, setState] = useState<{ value: T | null; error: unknown }>({ value: null, error: null });
+  const [state, setState] = useState<{ value: T | null; error: unknown; key: string }>({
+    value: null,
+    error: null,
+    key,
+  });
   const [turn, setTurn] = useState(0);
   const era = useStore(outdated);
   useEffect(() => {
     let current = true;
     const run = (): void => {
       load().then(
-        (value) => current && setState({ value, error: null }),
-        (error: unknown) => current && setState((before) => ({ value: before.value, error })),
+        (value) => current && setState({ value, error: null, key }),
+        (error: unknown) => {
+          const isGone = error instanceof ApiError && error.status === 404;
+          if (current) setState((old) => ({ value: old.key === key && !isGone ? old.value : null, error, key }));
+        },
       );
     };
     run();
@@ -244,12 +256,12 @@ export function useLoaded<T>(load: () => Promise<T>, key: string, everyMs = 0): 
 }
 
 /** The response of an operation, loaded as by useLoaded(): again whenever the input changes. */
-export function useReply<Id extends OperationId>(id: Id, input: InputOf<Id>, everyMs = 0): Fetched<ReplyOf<Id>> {
+export function useReply<Id extends CallId>(id: Id, input: InputOf<Id>, everyMs = 0): Fetched<ReplyOf<Id>> {
   return useLoaded(() => call(id, ...([input] as InputArgument<Id>)), JSON.stringify([id, input]), everyMs);
 }
 
 /** Like useReply(), for its `data` alone. */
-export function useData<Id extends OperationId>(id: Id, input: InputOf<Id>, everyMs = 0): Fetched<DataOf<Id>> {
+export function useData<Id extends CallId>(id: Id, input: InputOf<Id>, everyMs = 0): Fetched<DataOf<Id>> {
   const { value, ...rest } = useReply(id, input, everyMs);
   return { ...rest, value: value && ((value as { data?: unknown }).data as DataOf<Id>) };
 }

@@ -9,7 +9,7 @@ import { bytes, count, date, duration } from '../lib/format.ts';
 import { useData, useReply } from '../lib/live.ts';
 import { go, place } from '../lib/route.ts';
 import { useStore } from '../lib/store.ts';
-import { t } from '../lib/words.ts';
+import { answerText, t } from '../lib/words.ts';
 import { CopyButton, Identifier } from '../ui/identifier.tsx';
 import { Pager } from '../ui/pager.tsx';
 import {
@@ -122,7 +122,15 @@ function expiry(seconds: number): string {
   return seconds >= 0xffffffff ? t('never') : duration(seconds * 1000);
 }
 
-function ClientDialog({ clientId, onClose, onKick }: { clientId: string; onClose: () => void; onKick: () => void }) {
+function ClientDialog({
+  clientId,
+  onClose,
+  onKick,
+}: {
+  clientId: string;
+  onClose: () => void;
+  onKick: (client: ClientJson) => void;
+}) {
   const loaded = useData('GET /clients/{id}', { id: clientId }, 2000);
   const client = loaded.value?.[0];
   return (
@@ -132,7 +140,7 @@ function ClientDialog({ clientId, onClose, onKick }: { clientId: string; onClose
         {loaded.value !== null && client === undefined && <Empty>{t('This client no longer exists.')}</Empty>}
         {client !== undefined && (
           <>
-            {client.last_error !== null && <p class="failed">{client.last_error}</p>}
+            {client.last_error !== null && <p class="failed">{answerText(client.last_error)}</p>}
             <p class="whole-id">
               <code>{clientId}</code> <CopyButton text={clientId} />
             </p>
@@ -170,8 +178,8 @@ function ClientDialog({ clientId, onClose, onKick }: { clientId: string; onClose
       <footer class="dialog-foot">
         <Button onClick={onClose}>{t('Close')}</Button>
         {can('operator') && client !== undefined && (
-          <Button kind="danger" onClick={onKick}>
-            {t('Disconnect')}
+          <Button kind="danger" onClick={() => onKick(client)}>
+            {kickWord(client)}
           </Button>
         )}
       </footer>
@@ -179,25 +187,46 @@ function ClientDialog({ clientId, onClose, onKick }: { clientId: string; onClose
   );
 }
 
-function Kick({ clientId, onClose, onDone }: { clientId: string; onClose: () => void; onDone: () => void }) {
-  const [session, setSession] = useState(false);
+/** An absent client has no connection to end, only its session. */
+function kickWord({ conn_state: state }: ClientJson): string {
+  return state === 'connected' ? t('Disconnect') : t('End the session');
+}
+
+function Kick({ client: listed, onClose, onDone }: { client: ClientJson; onClose: () => void; onDone: () => void }) {
+  const n = listed.client_id;
+  const client = useData('GET /clients/{id}', { id: n }, 2000).value?.[0] ?? listed;
+  // If the client leaves while the dialog is open, the button must not turn into one that ends its session.
+  const isAbsent = listed.conn_state === 'disconnected';
+  const [session, setSession] = useState(isAbsent);
+  const kick = async (): Promise<void> => {
+    const { data } = await call('DELETE /clients/{id}', { id: n, session: session ? '1' : undefined });
+    if (data.session_ended && session)
+      tell(t('The session of {name} has ended. Messages dropped: {n}', { name: n, n: count(data.dropped) }));
+    else tell(data.disconnected ? t('{n} is disconnected.', { n }) : t('{name} was not connected.', { name: n }));
+    onDone();
+  };
   return (
     <Confirm
-      title={t('Disconnect {n}?', { n: clientId })}
-      action={t('Disconnect')}
+      title={isAbsent ? t('End the session of {n}?', { n }) : t('Disconnect {n}?', { n })}
+      action={kickWord(listed)}
       onClose={onClose}
-      onYes={async () => {
-        await call('DELETE /clients/{id}', { id: clientId, session: session ? '1' : undefined });
-        tell(t('{n} is disconnected.', { n: clientId }));
-        onDone();
-      }}
+      onYes={kick}
     >
-      <p>{t('The client may reconnect immediately.')}</p>
-      <Check
-        label={t('Also end its session: subscriptions and queued messages are lost')}
-        value={session}
-        onValue={setSession}
-      />
+      {!isAbsent && <p>{t('The client may reconnect immediately.')}</p>}
+      {!isAbsent && (
+        <Check
+          label={t('Also end its session: subscriptions and queued messages are lost')}
+          value={session}
+          onValue={setSession}
+        />
+      )}
+      {(session || client.session_expiry_interval === 0) && (
+        <p class="warn-text">
+          {t('The session ends with its subscriptions. Messages that would be dropped: {n}', {
+            n: count(client.queued + client.inflight),
+          })}
+        </p>
+      )}
     </Confirm>
   );
 }
@@ -209,7 +238,7 @@ export function ClientsPage() {
   const [state, setState] = useState<State>('');
   const [sort, setSort] = useState<Sort>('client_id');
   const [page, setPage] = useState(1);
-  const [kicking, setKicking] = useState<string | null>(null);
+  const [kicking, setKicking] = useState<ClientJson | null>(null);
   const open = useStore(place).rest;
   const settled = useSettled(search);
   const asked = { search: settled, conn_state: state || undefined, sort, page, limit: PAGE };
@@ -223,10 +252,11 @@ export function ClientsPage() {
   const actions: TableColumn<ClientJson> = {
     title: <span class="hidden">{t('Actions')}</span>,
     look: 'actions',
-    cell: ({ client_id: id }) =>
-      can('operator') && (
-        <IconButton icon="close" label={t('Disconnect {n}', { n: id })} onClick={() => setKicking(id)} />
-      ),
+    cell: (client) => {
+      const n = client.client_id;
+      const label = client.conn_state === 'connected' ? t('Disconnect {n}', { n }) : t('End the session of {n}', { n });
+      return can('operator') && <IconButton icon="close" label={label} onClick={() => setKicking(client)} />;
+    },
   };
   return (
     <>
@@ -257,9 +287,9 @@ export function ClientsPage() {
         />
       </Panel>
       {open !== '' && kicking === null && (
-        <ClientDialog clientId={open} onClose={() => go('clients')} onKick={() => setKicking(open)} />
+        <ClientDialog clientId={open} onClose={() => go('clients')} onKick={setKicking} />
       )}
-      {kicking !== null && <Kick clientId={kicking} onClose={() => setKicking(null)} onDone={list.reload} />}
+      {kicking !== null && <Kick client={kicking} onClose={() => setKicking(null)} onDone={list.reload} />}
     </>
   );
 }

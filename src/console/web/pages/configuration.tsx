@@ -3,44 +3,45 @@
 
 import { useMemo, useState } from 'preact/hooks';
 import type { KeyInfo } from '../../../admin/api/settings.ts';
+import type { InputOf } from '../../../admin/client.ts';
+import { formatDuration, formatSize } from '../../../base/text/units.ts';
 import { call, can } from '../lib/api.ts';
+import { change, dryRun } from '../lib/change.ts';
 import { useAction } from '../lib/form.ts';
-import { bytes, duration } from '../lib/format.ts';
 import { kept, useKeeping } from '../lib/keep.ts';
 import { listValue } from '../lib/lists.ts';
 import { useData, useLoaded } from '../lib/live.ts';
 import { node } from '../lib/node.ts';
 import { place } from '../lib/route.ts';
 import { KeyBook, type Setting, settings, unsetSettings } from '../lib/settings.ts';
-import { refuseStale } from '../lib/stale.ts';
 import { useStore } from '../lib/store.ts';
 import { language, t } from '../lib/words.ts';
-import { Doubts, Preview, problemsText, type SendChange, tellOutcome, useSecondThought } from '../ui/changes.tsx';
+import { Preview, problemsText, tellChange, tellOutcome } from '../ui/changes.tsx';
 import { Degraded } from '../ui/degraded.tsx';
 import { KeepCheck } from '../ui/keep-check.tsx';
 import { Alert, Button, Check, Empty, Failed, IconButton, Panel, SearchBox } from '../ui/parts.tsx';
 import { useProblemFocus } from '../ui/problem-focus.ts';
-import { tell } from '../ui/toast.tsx';
 import { Unsettled } from '../ui/unsettled.tsx';
 
 /** By the path of each key: what is typed, and the setting as it was when the typing began. */
 type Staged = ReadonlyMap<string, { readonly text: string; readonly seen: Setting }>;
 
 const LOOK_MS = 5000;
+/** As in a file, it gives a key its default. */
+const UNSET = 'null';
 
 function written(value: unknown, info: KeyInfo | null): string {
   if (value === null || value === undefined) return t('not set');
-  if (typeof value === 'number' && info?.type === 'size') return value === 0 ? '0' : bytes(value);
-  if (typeof value === 'number' && info?.type === 'duration') return duration(value);
+  if (typeof value === 'number' && info?.type === 'size') return formatSize(value);
+  // Some keys refuse a bare m, which could mean months.
+  if (typeof value === 'number' && info?.type === 'duration') return formatDuration(value).replace(/m$/, 'min');
   return typeof value === 'string' ? (value === '' ? '""' : value) : JSON.stringify(value);
 }
 
 /** The edit field's initial value, in file syntax. */
 function editable(value: unknown, info: KeyInfo | null): string {
-  if (value === null || value === undefined || info?.secret === true) return '';
-  if (typeof value === 'number' && info?.type === 'duration')
-    return value % 1000 === 0 ? `${value / 1000}s` : `${value}ms`;
-  return Array.isArray(value) ? value.join('\n') : String(value);
+  if (value === null || value === undefined || value === '' || info?.secret === true) return '';
+  return Array.isArray(value) ? value.join('\n') : written(value, info);
 }
 
 function isList(info: KeyInfo | null): boolean {
@@ -53,22 +54,29 @@ function canSet({ path, value, info }: Setting): boolean {
   return isList(info) || value === null || typeof value !== 'object';
 }
 
-/** The values to send. An empty secret means that it stays as it is. Throws if nothing is left, or a list is wrong. */
-function valuesOf(staged: Staged): Record<string, string> {
-  const values = [...staged].flatMap(
-    ([
-      path,
-      {
-        text,
-        seen: { info, value },
-      },
-    ]) => {
-      if (info?.secret === true && text === '') return [];
-      return [[path, isList(info) ? listValue(text, Array.isArray(value) ? value : []) : text]];
-    },
+/** Null if it stays as it is, as an empty secret does. Throws if a list is wrong. */
+function sentText(text: string, { info, value }: Setting): string | null {
+  if (text === UNSET) return UNSET;
+  if (isList(info)) return listValue(text, Array.isArray(value) ? value : []);
+  if (text !== '') return text;
+  return info?.secret === true ? null : info?.default === null ? UNSET : text;
+}
+
+/** The request for the staged changes. Throws if nothing is left of them. */
+function requestFor(staged: Staged, probation = false): InputOf<'POST /config'> {
+  const sent = [...staged].flatMap(([path, { text, seen }]) => {
+    const value = sentText(text, seen);
+    return value === null ? [] : { path, value, seen: seen.value };
+  });
+  if (sent.length === 0) throw new Error(t('Nothing would change.'));
+  const [values, expected] = (['value', 'seen'] as const).map((name) =>
+    Object.fromEntries(sent.map((one) => [one.path, one[name]])),
   );
-  if (values.length === 0) throw new Error(t('Nothing would change.'));
-  return Object.fromEntries(values);
+  return {
+    keep: kept(),
+    confirm_within: confirmWithin(probation),
+    body: { values, expected } as InputOf<'POST /config'>['body'],
+  };
 }
 
 /** Too much for one line. */
@@ -89,6 +97,11 @@ function Row({ setting, staged, onStage }: RowProps) {
     onStage(editable(value, info));
     setEditing(true);
   };
+  const reset = (): void => {
+    onStage(UNSET);
+    setEditing(false);
+  };
+  const waits = useStore(node)?.waiting?.find(({ key }) => key.join('.') === path);
   const onInput = (event: Event): void => onStage((event.currentTarget as HTMLInputElement).value);
   const input = { class: 'mono', 'aria-label': path, value: staged, autofocus: editing, spellcheck: false, onInput };
   return (
@@ -105,10 +118,15 @@ function Row({ setting, staged, onStage }: RowProps) {
             {can('admin') && canSet(setting) && (
               <IconButton icon="edit" label={t('Change {n}', { n: path })} onClick={edit} />
             )}
+            {can('admin') && canSet(setting) && differs && info !== null && 'default' in info && (
+              <IconButton icon="refresh" label={t('Reset {key} to its default', { key: path })} onClick={reset} />
+            )}
           </>
         ) : (
           <>
-            {isList(info) ? (
+            {staged === UNSET && !editing ? (
+              <code class="setting-value">{written(info?.default, info)}</code>
+            ) : isList(info) ? (
               <textarea {...input} rows={3} placeholder={t('one on each line; empty = none')} />
             ) : info?.secret === true ? (
               <input {...input} type="password" autocomplete="new-password" placeholder={t('empty = unchanged')} />
@@ -119,6 +137,7 @@ function Row({ setting, staged, onStage }: RowProps) {
           </>
         )}
       </div>
+      {waits && <p class="warn-text">{t('Still in force: {n}', { n: written(waits.in_force, info) })}</p>}
       {isLarge(value) && <pre class="setting-block">{JSON.stringify(value, null, 2)}</pre>}
       {info !== null && (
         <p class="note">
@@ -142,32 +161,20 @@ function confirmWithin(probation: boolean): string | undefined {
 interface StagedProps {
   readonly staged: Staged;
   readonly probation: boolean;
-  /** Throws if somebody has changed one of these keys meanwhile. */
-  readonly checkFresh: () => Promise<void>;
   readonly onDone: () => void;
   readonly onDrop: () => void;
 }
 
-function StagedBar({ staged, probation, checkFresh, onDone, onDrop }: StagedProps) {
+function StagedBar({ staged, probation, onDone, onDrop }: StagedProps) {
   const keep = useKeeping() === true;
   const subject = [...staged].map(([path, { text }]) => [path, text]);
-  const { doubts, change } = useSecondThought(subject);
-  const post: SendChange = (query) =>
-    call('POST /config', {
-      ...query,
-      keep: kept(),
-      confirm_within: confirmWithin(probation),
-      body: { values: valuesOf(staged) },
-    });
   const {
     value: valid,
     error,
     run: send,
   } = useAction(async (isCheck: boolean) => {
-    await checkFresh();
-    if (isCheck) return (await post({ dry_run: true })).data ?? {};
-    const report = await change(post);
-    if (report === null) return null;
+    if (isCheck) return dryRun('POST /config', requestFor(staged));
+    const report = await change('POST /config', requestFor(staged, probation));
     tellOutcome(report, keep ? t('Applied and saved.') : t('Applied until the next restart.'));
     onDone();
     return null;
@@ -182,7 +189,7 @@ function StagedBar({ staged, probation, checkFresh, onDone, onDrop }: StagedProp
         <Button onClick={onDrop}>{t('Discard')}</Button>
         <Button onClick={() => send(true)}>{t('Validate')}</Button>
         <Button kind="primary" onClick={() => send(false)}>
-          {doubts === null ? t('Apply') : t('Apply anyway')}
+          {t('Apply')}
         </Button>
       </div>
       {error !== null && <Alert>{problemsText(error)}</Alert>}
@@ -191,7 +198,7 @@ function StagedBar({ staged, probation, checkFresh, onDone, onDrop }: StagedProp
           {t('These values are valid.')}
         </p>
       )}
-      {valid === null ? <Doubts report={doubts} /> : <Preview report={valid} />}
+      {valid !== null && <Preview report={valid} />}
     </section>
   );
 }
@@ -210,13 +217,6 @@ function typeWords(type: string): string {
   return item === undefined ? t(type) : t('list of {n}', { n: t(item) });
 }
 
-function reloadFile(probation: boolean): Promise<void> {
-  return call('POST /reload', { confirm_within: confirmWithin(probation) }).then(
-    ({ data = {} }) => tellOutcome(data, t('Configuration file reloaded.')),
-    (error: unknown) => tell(problemsText(error), true),
-  );
-}
-
 export function ConfigurationPage() {
   const config = useData('GET /config', {}, LOOK_MS);
   const keys = useLoaded(loadKeys, 'keys');
@@ -225,32 +225,22 @@ export function ConfigurationPage() {
   const [only, setOnly] = useState(search === '');
   const [staged, setStaged] = useState<Staged>(new Map());
   const [probation, setProbation] = useState(false);
-  const settingsOf = (tree: typeof config.value): Setting[] => {
-    if (tree === null || keys.value === null) return [];
+  const all = useMemo(() => {
+    if (config.value === null || keys.value === null) return [];
     const book = new KeyBook(keys.value);
-    const present = settings(tree, book);
+    const present = settings(config.value, book);
     return [...present, ...unsetSettings(present, book)];
+  }, [config.value, keys.value]);
+  const preview = useAction(
+    async () => (staged.size === 0 ? dryRun('POST /reload', {}) : dryRun('POST /config', requestFor(staged))),
+    [[...staged.values()].map(({ text }) => text), config.value],
+  );
+  const reload = (): void => {
+    const changing = change('POST /reload', { confirm_within: confirmWithin(probation) });
+    void tellChange(changing, t('Configuration file reloaded.')).then(config.reload);
   };
-  const all = useMemo(() => settingsOf(config.value), [config.value, keys.value]);
-  const checkFresh = (): Promise<void> => {
-    const valuesIn = (now: readonly Setting[]) =>
-      [...staged.keys()].map((key) => now.find(({ path }) => path === key)?.value);
-    const current = call('GET /config').then(({ data }) => valuesIn(settingsOf(data)));
-    return refuseStale(
-      [...staged.values()].map(({ seen }) => seen.value),
-      current,
-    );
-  };
-  const preview = useAction(async () => {
-    const asked =
-      staged.size === 0
-        ? call('POST /reload', { dry_run: true })
-        : call('POST /config', { dry_run: true, keep: kept(), body: { values: valuesOf(staged) } });
-    return (await asked).data ?? {};
-  }, [[...staged.values()].map(({ text }) => text), config.value]);
-  const reload = (): void => void reloadFile(probation).then(config.reload);
-  const { on_trial: onTrial = [], not_kept: notKept = [] } = useStore(node) ?? {};
-  const unsettled = [...onTrial, ...notKept].map((key) => key.join('.'));
+  const { on_trial: onTrial = [], not_kept: notKept = [], waiting = [] } = useStore(node) ?? {};
+  const unsettled = [...onTrial, ...notKept, ...waiting.map(({ key }) => key)].map((key) => key.join('.'));
   const part = search.toLowerCase();
   const found = all.filter(
     ({ path, info, differs }) =>
@@ -300,7 +290,6 @@ export function ConfigurationPage() {
         <StagedBar
           staged={staged}
           probation={probation}
-          checkFresh={checkFresh}
           onDrop={() => setStaged(new Map())}
           onDone={() => {
             setStaged(new Map());

@@ -10,7 +10,7 @@ import { place } from '../lib/route.ts';
 import { useStore } from '../lib/store.ts';
 import { isTopicFilter } from '../lib/topic-filter.ts';
 import { t } from '../lib/words.ts';
-import { ActionForm, Alert, Badge, Button, Empty, Panel, SelectField, TextField } from '../ui/parts.tsx';
+import { ActionForm, Alert, Badge, Button, Empty, OnlyNewest, Panel, SelectField, TextField } from '../ui/parts.tsx';
 import { KeyLink } from './drops.tsx';
 
 /** Paths that are kept on the page. */
@@ -176,6 +176,7 @@ export function FollowPage() {
             <Path key={path.id} path={path} />
           ))}
         </ol>
+        <OnlyNewest shown={paths.length} most={KEPT} />
       </Panel>
     </>
   );

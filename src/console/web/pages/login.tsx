@@ -1,7 +1,7 @@
 // Login by user and password, or by token if the gateway accepts tokens.
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { ApiError } from '../../../admin/client.ts';
-import { lacksUser, login, textOf } from '../lib/api.ts';
+import { FIRST_USER, lacksUser, login, textOf } from '../lib/api.ts';
 import { useAction, useForm } from '../lib/form.ts';
 import { useStore } from '../lib/store.ts';
 import { t } from '../lib/words.ts';
@@ -51,8 +51,7 @@ export function LoginPage({ again = false }: { readonly again?: boolean }) {
           </div>
           {isEmpty && (
             <p class="note">
-              {t('This console has no user yet. Make the first one on its own machine:')}{' '}
-              <code>tidegate ctl user set admin --role admin --keep</code>
+              {t('This console has no user yet. Make the first one on its own machine:')} <code>{FIRST_USER}</code>
             </p>
           )}
           {token === null ? (

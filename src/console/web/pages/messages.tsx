@@ -17,12 +17,13 @@ import {
   Facts,
   Gap,
   IconButton,
+  OnlyNewest,
   Panel,
   Scroll,
   StreamBadge,
   TextField,
 } from '../ui/parts.tsx';
-import { Payload } from '../ui/payload.tsx';
+import { Payload, propertyRows } from '../ui/payload.tsx';
 import { Publish } from './publish.tsx';
 
 /** Messages that are kept on the page. */
@@ -186,7 +187,7 @@ function MessageRow({
               [t('From'), message.from],
               [t('Bridge'), message.bridge ?? '–'],
               [t('Size'), bytes(message.bytes)],
-              [t('Content type'), message.content_type ?? '–'],
+              ...propertyRows(message.properties),
             ]}
           />
           <Payload topic={message.topic} time={message.time} base64={message.payload_base64} total={message.bytes} />
@@ -223,6 +224,7 @@ function MessageList({ list, still }: { readonly list: readonly Entry[]; readonl
           ),
         )}
       </ul>
+      <OnlyNewest shown={list.length} most={KEPT} />
     </Scroll>
   );
 }

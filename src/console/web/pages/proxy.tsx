@@ -1,50 +1,63 @@
 // Proxy page: pools with server health, routes, and draining servers.
 
 import type { UpstreamJson, UpstreamServerJson } from '../../../admin/api/proxy.ts';
+import type { ProxyStepJson } from '../../../admin/api/proxy-routes.ts';
 import { call, can } from '../lib/api.ts';
 import { count } from '../lib/format.ts';
-import { type Fetched, useData } from '../lib/live.ts';
-import type { ConfigTree } from '../lib/types.ts';
-import { t } from '../lib/words.ts';
+import { useData } from '../lib/live.ts';
+import { answerText, t } from '../lib/words.ts';
 import { Badge, Button, Empty, Failed, Panel } from '../ui/parts.tsx';
 import { Table, type TableColumn } from '../ui/table.tsx';
 import { attempt } from '../ui/toast.tsx';
+import { Unsettled } from '../ui/unsettled.tsx';
 
 const EVERY_MS = 2000;
 
-function matchText(match: unknown): string {
-  if (typeof match === 'string') return match;
-  if (Array.isArray(match)) return match.map(matchText).join(' & ');
-  if (typeof match !== 'object' || match === null) return '*';
-  const parts = Object.entries(match).map(
-    ([key, value]) => `${key} ${typeof value === 'string' ? value : JSON.stringify(value)}`,
+function stepCell({ kind, match }: ProxyStepJson) {
+  if (kind === 'rest') return <span class="muted">{t('all other clients')}</span>;
+  return (
+    <>
+      {kind === 'allow' && `${t('none of')} `}
+      {kind === 'topic' && `${t('only the topics')} `}
+      <code>{match}</code>
+    </>
   );
-  return parts.join(' & ');
 }
 
-function Routes({ proxies }: { readonly proxies: NonNullable<ConfigTree['proxy']> }) {
+function targetsText({ to }: ProxyStepJson): string {
+  return to
+    .map(({ upstream, percent }) => (upstream ?? t('refused')) + (percent === 100 ? '' : ` (${percent} %)`))
+    .join(', ');
+}
+
+function Routes() {
+  const { value: proxies, error } = useData('GET /proxy/routes', {}, EVERY_MS);
+  const columns: TableColumn<ProxyStepJson>[] = [
+    { title: t('Clients where'), cell: stepCell },
+    { title: t('go to'), cell: targetsText },
+  ];
+  if (proxies?.length === 0) return null;
   return (
     <Panel title={t('Routes')}>
-      {Object.entries(proxies).map(([name, proxy]) => (
+      <Failed error={error} />
+      {proxies?.map(({ name, enable, bind, steps }) => (
         <div key={name} class="block">
           <h3>
-            {name} <code>{proxy.bind}</code>
+            {name} <code>{bind}</code> {!enable && <Badge state="off" text={t('off')} />}{' '}
+            <Unsettled path={['proxy', name]} />
           </h3>
-          <Table
-            rows={proxy.routes ?? []}
-            columns={[
-              { title: t('Clients where'), cell: ({ match }) => <code>{matchText(match)}</code> },
-              { title: t('go to'), cell: ({ upstream }) => upstream },
-            ]}
-          >
-            <tr>
-              <td class="muted">{t('all other clients')}</td>
-              <td>{proxy.default ?? t('refused')}</td>
-            </tr>
-          </Table>
+          <Table rows={steps} columns={columns} />
         </div>
       ))}
     </Panel>
+  );
+}
+
+function stateCell({ state }: UpstreamServerJson) {
+  return (
+    <>
+      <Badge state={state} /> {state === 'draining' && <Badge state="warn" text={t('until the restart')} />}
+    </>
   );
 }
 
@@ -88,12 +101,12 @@ function Pool({ pool, onChanged }: { readonly pool: UpstreamJson; readonly onCha
     );
   const columns: TableColumn<UpstreamServerJson>[] = [
     { title: t('Server'), cell: serverCell },
-    { title: t('State'), cell: ({ state }) => <Badge state={state} /> },
+    { title: t('State'), cell: stateCell },
     { title: t('Connections'), look: 'number', cell: ({ connections }) => count(connections) },
     { title: t('Served'), look: 'number', cell: ({ served }) => count(served) },
     { title: t('Failures'), look: 'number', cell: ({ fails }) => count(fails) },
     { title: t('Weight'), look: 'number', cell: ({ weight }) => weight },
-    { title: t('Last error'), look: 'muted', cell: (server) => server.last_error ?? '–' },
+    { title: t('Last error'), look: 'muted', cell: (server) => answerText(server.last_error ?? '–') },
     { title: <span class="hidden">{t('Actions')}</span>, look: 'actions', cell: drainCell },
   ];
   return (
@@ -117,7 +130,6 @@ function Pool({ pool, onChanged }: { readonly pool: UpstreamJson; readonly onCha
 
 export function ProxyPage() {
   const pools = useData('GET /proxy/upstreams', {}, EVERY_MS);
-  const config: Fetched<ConfigTree> = useData('GET /config', {});
   return (
     <>
       <Failed error={pools.error} />
@@ -125,9 +137,7 @@ export function ProxyPage() {
       {pools.value?.map((pool) => (
         <Pool key={pool.name} pool={pool} onChanged={pools.reload} />
       ))}
-      {config.value?.proxy !== undefined && Object.keys(config.value.proxy).length > 0 && (
-        <Routes proxies={config.value.proxy} />
-      )}
+      <Routes />
     </>
   );
 }

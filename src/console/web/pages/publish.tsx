@@ -9,7 +9,8 @@ import { dropTemplate, keepTemplate, type PublishTemplate, templates } from '../
 import { readUserProperties } from '../lib/user-properties.ts';
 import { t } from '../lib/words.ts';
 import { QosField } from '../ui/form.tsx';
-import { ActionForm, Button, Check, Panel, SelectField, TextField } from '../ui/parts.tsx';
+import { ActionForm, Aside, Button, Check, Panel, SelectField, TextField } from '../ui/parts.tsx';
+import { useProblemFocus } from '../ui/problem-focus.ts';
 import { attempt } from '../ui/toast.tsx';
 
 const EMPTY = {
@@ -82,10 +83,16 @@ function Templates({ fields, onFields }: { readonly fields: Fields; readonly onF
     const template = all.get(wanted);
     if (template !== undefined) onFields(filled(template));
   };
+  const save = (): void => {
+    if (name.trim() === '') return;
+    keepTemplate(name.trim(), fields);
+    setAll(templates());
+    setChosen(name.trim());
+  };
   return (
     <details>
       <summary>{t('Templates')}</summary>
-      <div class="fields">
+      <Aside look="fields" onEnter={save}>
         <SelectField
           label={t('Template')}
           value={chosen}
@@ -93,16 +100,9 @@ function Templates({ fields, onFields }: { readonly fields: Fields; readonly onF
           options={[['', '–'], ...[...all.keys()].map((one) => [one, one] as const)]}
         />
         <TextField label={t('Save as')} value={name} onValue={setName} />
-      </div>
+      </Aside>
       <div class="line">
-        <Button
-          disabled={name.trim() === ''}
-          onClick={() => {
-            keepTemplate(name.trim(), fields);
-            setAll(templates());
-            setChosen(name.trim());
-          }}
-        >
+        <Button disabled={name.trim() === ''} onClick={save}>
           {t('Save template')}
         </Button>
         <Button
@@ -152,6 +152,7 @@ export function Publish() {
   const [problems, setProblems] = useState<Problems>();
   const form = useForm(EMPTY, problems);
   const { values: fields, field, set } = form;
+  const around = useProblemFocus<HTMLDivElement>(problems);
   const submit = (): void => {
     const made = bodyOf(fields);
     setProblems('problems' in made ? made.problems : undefined);
@@ -161,21 +162,23 @@ export function Publish() {
   return (
     <Panel title={t('Publish')}>
       <ActionForm onSend={submit}>
-        <div class="fields">
-          <TextField label={t('Topic')} {...field('topic')} mono required wide />
-          <TextField label={t('Payload')} {...field('payload')} rows={5} mono wide />
-          <SelectField
-            label={t('Payload format')}
-            {...field('form')}
-            options={[
-              ['text', t('Text')],
-              ['hex', 'Hex'],
-              ['base64', 'Base64'],
-            ]}
-          />
-          <QosField {...field('qos')} />
+        <div ref={around}>
+          <div class="fields">
+            <TextField label={t('Topic')} {...field('topic')} mono required wide />
+            <TextField label={t('Payload')} {...field('payload')} rows={5} mono wide />
+            <SelectField
+              label={t('Payload format')}
+              {...field('form')}
+              options={[
+                ['text', t('Text')],
+                ['hex', 'Hex'],
+                ['base64', 'Base64'],
+              ]}
+            />
+            <QosField {...field('qos')} />
+          </div>
+          <PropertyFields {...form} />
         </div>
-        <PropertyFields {...form} />
         <Templates fields={fields} onFields={set} />
         <div class="line">
           <Check label="RETAIN" {...asFlag(field('retain'))} />

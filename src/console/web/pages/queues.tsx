@@ -79,7 +79,7 @@ function MoveDialog({ queue, onChanged, onClose }: ActionProps & { readonly onCl
 function messageColumns(dead: boolean): TableColumn<QueuedMessageJson>[] {
   const reason: TableColumn<QueuedMessageJson> = {
     title: t('Reason'),
-    cell: (row) => <span lang="en">{row.reason}</span>,
+    cell: (row) => answerText(row.reason ?? ''),
   };
   return [
     { title: t('Time'), cell: (row) => <time>{date(row.queued_at)}</time> },
@@ -95,7 +95,11 @@ function Messages({ queue, contents, onChanged }: ActionProps & { readonly conte
   const { name } = queue;
   const dead = contents === 'dead-letters';
   const total = dead ? queue.dead_letters : queue.messages;
-  const { value, error } = useLoaded(() => call(`GET /queues/{name}/${contents}`, { name }), String(total));
+  // A full queue has other messages while their number stays the same.
+  const { value, error } = useLoaded(
+    () => call(`GET /queues/{name}/${contents}`, { name }),
+    `${total} ${queue.dropped} ${queue.delivered}`,
+  );
   const empty = dead ? t('There are no dead letters.') : t('No message is waiting.');
   const [purging, setPurging] = useState(false);
   const purge = async (): Promise<void> => {

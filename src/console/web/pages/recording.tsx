@@ -8,13 +8,13 @@ import { usePages, useSettled } from '../lib/delayed.ts';
 import { literalOptions } from '../lib/form.ts';
 import { bytes, count, date, duration, rounded, short } from '../lib/format.ts';
 import { listValue } from '../lib/lists.ts';
-import { useData } from '../lib/live.ts';
+import { useData, useLoaded } from '../lib/live.ts';
 import { hrefOf } from '../lib/route.ts';
 import { t } from '../lib/words.ts';
 import { SwitchOn } from '../ui/changes.tsx';
 import { Chart } from '../ui/chart.tsx';
 import { Alert, Button, Choice, Empty, ExportLinks, Facts, Failed, Panel, TextField } from '../ui/parts.tsx';
-import { Payload } from '../ui/payload.tsx';
+import { Payload, propertyRows } from '../ui/payload.tsx';
 import { type RecordingQuery, Replays } from './replays.tsx';
 
 const SINCE = ['10m', '1h', '24h', '7d'] as const;
@@ -81,7 +81,7 @@ export function Messages({ wanted, total }: { readonly wanted: RecordingQuery; r
                     [t('From'), row.from ?? '–'],
                     ['QoS', row.qos],
                     [t('Retained'), row.retain ? t('yes') : t('no')],
-                    ...Object.entries(row.properties).map(([name, value]) => [name, short(value, 200)] as const),
+                    ...propertyRows(row.properties),
                   ]}
                 />
                 <Payload topic={row.topic} time={row.time} base64={row.payload_base64} total={row.bytes} />
@@ -97,8 +97,11 @@ export function Messages({ wanted, total }: { readonly wanted: RecordingQuery; r
 
 /** Plots the first topics of a filter in one chart, each point at its own time. */
 export function Series({ wanted, field }: { readonly wanted: RecordingQuery; readonly field: string }) {
-  const lines = useData('GET /recording/series', { ...wanted, field, points: POINTS });
-  const found = (lines.value ?? []).filter(({ points }) => points.length > 0);
+  const asked = useSettled({ ...wanted, field, points: POINTS });
+  // The title stays with the lines that it was asked for.
+  const load = async () => ({ field: asked.field, series: (await call('GET /recording/series', asked)).data });
+  const lines = useLoaded(load, JSON.stringify(asked));
+  const found = (lines.value?.series ?? []).filter(({ points }) => points.length > 0);
   if (found.length === 0)
     return lines.value === null ? <Failed error={lines.error} /> : <Empty>{t('No numbers found.')}</Empty>;
   const times = [...new Set(found.flatMap(({ points }) => points.map(({ time }) => time)))].sort((a, b) => a - b);
@@ -109,15 +112,14 @@ export function Series({ wanted, field }: { readonly wanted: RecordingQuery; rea
   return (
     <>
       <Chart
-        key={JSON.stringify([wanted, field])}
-        label={field === '' ? t('Payload') : field}
+        label={lines.value?.field || t('Payload')}
         times={times.map((time) => time / 1000)}
         format={rounded}
         lines={drawn}
         height={200}
         spans
       />
-      {lines.value?.length === COLOURS.length && (
+      {lines.value?.series.length === COLOURS.length && (
         <p class="warn-text">{t('A chart has at most ten topics. Narrow the filter to see others.')}</p>
       )}
       {found.some(({ cut }) => cut) && <p class="warn-text">{t('The chart does not show all messages.')}</p>}

@@ -6,7 +6,7 @@ import { call } from '../lib/api.ts';
 import { useAction } from '../lib/form.ts';
 import { count, date } from '../lib/format.ts';
 import { useData } from '../lib/live.ts';
-import { t } from '../lib/words.ts';
+import { answerText, t } from '../lib/words.ts';
 import { Badge, Button, Empty, Failed, Panel, SelectField, TextField } from '../ui/parts.tsx';
 
 const LOOK_MS = 2000;
@@ -28,7 +28,7 @@ function ReplayRow({ one, onStop }: { readonly one: ReplayJson; readonly onStop:
       <span>{t('{n} published', { n: count(one.published) })}</span>
       {one.refused > 0 && <span class="warn-text">{t('{n} refused', { n: count(one.refused) })}</span>}
       <span class="muted">{one.position === null ? '' : date(one.position)}</span>
-      {one.last_error !== null && <span class="warn-text">{one.last_error}</span>}
+      {one.last_error !== null && <span class="warn-text">{answerText(one.last_error)}</span>}
       {one.state === 'running' && <Button onClick={onStop}>{t('Stop')}</Button>}
     </li>
   );

@@ -39,7 +39,7 @@ function problemsOf({ report, warnings }: SiteRow): string[] {
     wear: t('The store wears out flash memory'),
   };
   const faults = (report?.degraded ?? []).map(({ part, problem }) => `${part}: ${answerText(problem)}`);
-  const conflicts = (report?.lock_conflicts ?? []).map(({ key, message }) => `${key}: ${message}`);
+  const conflicts = (report?.lock_conflicts ?? []).map(({ key, message }) => `${key}: ${answerText(message)}`);
   return [...faults, ...conflicts, ...warnings.map((warning) => texts[warning])];
 }
 

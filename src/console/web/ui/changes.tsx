@@ -1,19 +1,17 @@
 // What the pages share about changes of the configuration: the preview of one, the second thought before one
-// that does harm, and a button that switches a feature on.
+// that does harm, its outcome, and a button that switches a feature on.
 
 import type { ComponentChildren } from 'preact';
-import { useState } from 'preact/hooks';
-import type { ReloadReportJson } from '../../../admin/api/configuration.ts';
 import { ApiError } from '../../../admin/client.ts';
-import { call, can, textOf } from '../lib/api.ts';
+import { can, textOf } from '../lib/api.ts';
+import { type ChangeReport, change, Declined, question } from '../lib/change.ts';
 import { useAction } from '../lib/form.ts';
 import { kept } from '../lib/keep.ts';
+import { useStore } from '../lib/store.ts';
 import { answerText, t } from '../lib/words.ts';
 import { KeepCheck } from './keep-check.tsx';
-import { Alert, Button, Facts } from './parts.tsx';
+import { Alert, Button, Dialog, Facts } from './parts.tsx';
 import { tell } from './toast.tsx';
-
-export type ChangeReport = Partial<ReloadReportJson>;
 
 const NAMED_CLIENTS = 20;
 
@@ -56,47 +54,42 @@ export function Preview({ report }: { readonly report: ChangeReport }) {
   );
 }
 
-/** Sends a change, or its dry run. */
-export type SendChange = (query: { dry_run?: true }) => Promise<{ readonly data?: ChangeReport }>;
-
-/**
- * Makes a change after its dry run. If that warns, disconnects clients or cuts traffic, the first attempt only gives
- * the `doubts`, and resolves to null.
- * @param subject what is changed; after an edit of that, the doubts are asked for anew
- */
-export function useSecondThought(subject: unknown) {
-  const asked = JSON.stringify(subject);
-  const [shown, setShown] = useState<{ readonly asked: string; readonly report: ChangeReport } | null>(null);
-  const doubts = shown?.asked === asked ? shown.report : null;
-  const change = async (send: SendChange): Promise<ChangeReport | null> => {
-    const { data: report = {} } = await send({ dry_run: true });
-    const { new_warnings: warnings = [], cuts = [], clients_dropped: dropped = 0 } = report;
-    if (doubts !== null || warnings.length + cuts.length + dropped === 0) return (await send({})).data ?? {};
-    setShown({ asked, report });
-    return null;
-  };
-  return { doubts, change };
-}
-
-/** Why a change waits for a second click. */
-export function Doubts({ report }: { readonly report: ChangeReport | null }) {
-  if (report === null) return null;
+/** The question of lib/change.ts, over whatever the page shows. */
+export function SecondThought() {
+  const asked = useStore(question);
+  if (asked === null) return null;
+  const decline = (): void => asked.answer(false);
   return (
-    <div class="doubts" role="alert">
-      <b class="warn-text">{t('Nothing is changed yet. Is this what you want?')}</b>
-      <Preview report={report} />
-    </div>
+    <Dialog title={t('Nothing is changed yet. Is this what you want?')} onClose={decline} role="alertdialog">
+      <div class="dialog-body">
+        <Preview report={asked.report} />
+      </div>
+      <footer class="dialog-foot">
+        <Button onClick={decline}>{t('Cancel')}</Button>
+        <Button kind="danger" onClick={() => asked.answer(true)}>
+          {t('Apply anyway')}
+        </Button>
+      </footer>
+    </Dialog>
   );
 }
 
 /** Shows what has not taken effect, or else `done`. */
 export function tellOutcome(report: ChangeReport, done: string): void {
   const { failed = [], need_restart: pending = [], unsaved, confirm_in_ms: leftMs } = report;
-  if (unsaved !== undefined) tell(unsaved, true);
+  if (unsaved !== undefined) tell(answerText(unsaved), true);
   if (failed.length > 0) tell(t('Could not be applied: {n}', { n: failed.join(', ') }), true);
   if (pending.length > 0) tell(t('Requires a restart: {n}', { n: pending.join(', ') }), true);
   if (failed.length + pending.length > 0 || unsaved !== undefined) return;
   tell(leftMs === undefined ? done : t('On trial: it is taken back unless you confirm it.'));
+}
+
+/** For a control that makes its change at once, such as a switch. Never rejects. */
+export function tellChange(changing: Promise<ChangeReport>, done: string): Promise<void> {
+  return changing.then(
+    (report) => tellOutcome(report, done),
+    (error: unknown) => (error instanceof Declined ? undefined : tell(problemsText(error), true)),
+  );
 }
 
 interface SwitchOnProps {
@@ -111,13 +104,8 @@ interface SwitchOnProps {
 }
 
 export function SwitchOn({ label, values, subject = null, onDone, children }: SwitchOnProps) {
-  const { doubts, change } = useSecondThought(subject);
   const { error, run } = useAction(async () => {
-    const report = await change((query) =>
-      call('POST /config', { ...query, keep: kept(), body: { values: values() } }),
-    );
-    if (report === null) return;
-    tellOutcome(report, t('Saved.'));
+    tellOutcome(await change('POST /config', { keep: kept(), body: { values: values() } }), t('Saved.'));
     onDone();
   }, subject);
   if (!can('admin')) return <p class="muted">{t('An admin can switch this on.')}</p>;
@@ -127,10 +115,9 @@ export function SwitchOn({ label, values, subject = null, onDone, children }: Sw
         {children}
         <KeepCheck />
         <Button kind="primary" onClick={run}>
-          {doubts === null ? label : t('Apply anyway')}
+          {label}
         </Button>
       </div>
-      <Doubts report={doubts} />
       {error !== null && <Alert>{problemsText(error)}</Alert>}
     </>
   );

@@ -186,6 +186,8 @@ export function Chart({
   latest.current = data;
   const shownMarks = useRef(marks);
   shownMarks.current = marks;
+  // uPlot takes its lines once, and fails on data with another number of them.
+  const shape = lines.map(({ colour }) => colour).join();
   const [point, setPoint] = useState<number | null>(null);
   useEffect(() => {
     const at = box.current;
@@ -201,10 +203,9 @@ export function Chart({
       drawn.destroy();
       plot.current = null;
     };
-  }, [isDark, height]);
+  }, [isDark, height, shape]);
   const length = times.length;
-  const last = times.at(-1);
-  useEffect(() => plot.current?.setData(latest.current), [length, last, marks.length]);
+  useEffect(() => plot.current?.setData(latest.current), [times, lines, marks]);
   // The newest values, or those under the pointer.
   const at = point !== null && point < length ? point : null;
   const words = lines.map((line) => `${line.label}: ${wordOf(line, -1, format)}`).join(', ');

@@ -3,10 +3,10 @@
 import type { ComponentChildren, ComponentProps } from 'preact';
 import { useState } from 'preact/hooks';
 import type { ApiProblem } from '../../../admin/admin.ts';
-import type { KeptJson } from '../../../admin/api/keeping.ts';
+import { type ChangeReport, Declined } from '../lib/change.ts';
 import { type Binding, literalOptions, problemsOf, useAction } from '../lib/form.ts';
 import { t } from '../lib/words.ts';
-import { type ChangeReport, Doubts, type SendChange, tellOutcome, useSecondThought } from './changes.tsx';
+import { tellOutcome } from './changes.tsx';
 import { KeepCheck } from './keep-check.tsx';
 import { ActionForm, Button, Check, Confirm, Dialog, Failed, SelectField, TextField } from './parts.tsx';
 import { useProblemFocus } from './problem-focus.ts';
@@ -21,13 +21,10 @@ interface FormDialogProps extends Closing {
   readonly title: string;
   readonly wide?: boolean;
   readonly incomplete?: boolean;
-  /** What the user has entered. */
-  readonly subject?: unknown;
-  /**
-   * Resolves to the notice to show. If it rejects, the dialog stays open.
-   * @param change sends a change of the configuration, and rejects while that waits for a second click
-   */
-  readonly save: (change: (send: SendChange) => Promise<void>) => Promise<string>;
+  /** If it rejects, the dialog stays open. */
+  readonly save: () => Promise<ChangeReport>;
+  /** The notice once it is saved. */
+  readonly done: string;
   /** Takes a failure, to show it at its fields. By default it is shown below them. */
   readonly onProblems?: (problems: readonly ApiProblem[]) => void;
   /** Whether the bridge or rule is enabled. */
@@ -37,26 +34,19 @@ interface FormDialogProps extends Closing {
   readonly children: ComponentChildren;
 }
 
-const DOUBTED = Symbol('the change waits for a second click');
-
 /** A dialog that adds or changes something. */
 export function FormDialog(props: FormDialogProps) {
-  const { title, wide, incomplete, subject, save, onProblems, enable, keepable, onSaved, onClose, children } = props;
-  const { doubts, change } = useSecondThought(subject ?? null);
+  const { title, wide, incomplete, save, done, onProblems, enable, keepable, onSaved, onClose, children } = props;
   const {
     busy,
     value: problems,
     error,
     run,
   } = useAction(async () => {
-    let report: ChangeReport = {};
     try {
-      const done = await save(async (send) => {
-        report = (await change(send)) ?? (await Promise.reject(DOUBTED));
-      });
-      tellOutcome(report, done);
+      tellOutcome(await save(), done);
     } catch (failure) {
-      const found = failure === DOUBTED ? [] : problemsOf(failure);
+      const found = failure instanceof Declined ? [] : problemsOf(failure);
       if (onProblems === undefined && found.length > 0) throw failure;
       onProblems?.(found);
       return found;
@@ -73,7 +63,6 @@ export function FormDialog(props: FormDialogProps) {
           {keepable && <TrialNote />}
           {children}
           <Failed error={error} />
-          <Doubts report={doubts} />
         </div>
         <footer class="dialog-foot">
           {enable && <Check label={t('Enabled')} {...enable} />}
@@ -81,7 +70,7 @@ export function FormDialog(props: FormDialogProps) {
           <span class="spring" />
           <Button onClick={onClose}>{t('Cancel')}</Button>
           <Button kind="primary" type="submit" disabled={busy || incomplete}>
-            {doubts === null ? t('Save') : t('Save anyway')}
+            {t('Save')}
           </Button>
         </footer>
       </ActionForm>
@@ -91,21 +80,28 @@ export function FormDialog(props: FormDialogProps) {
 
 export interface Removing {
   readonly onClose: () => void;
-  readonly onRemoved: (kept?: KeptJson) => void;
+  readonly onRemoved: () => void;
 }
 
 interface RemoveProps extends Removing {
   readonly title: string;
-  readonly remove: () => Promise<{ readonly code: number; readonly data?: KeptJson }>;
+  readonly name: string;
+  readonly remove: () => Promise<ChangeReport>;
   /** It is a block of the configuration, which a trial covers. */
   readonly joinsTrial?: boolean;
   /** The consequences. */
   readonly children: ComponentChildren;
 }
 
-export function ConfirmRemove({ title, remove, joinsTrial, onClose, onRemoved, children }: RemoveProps) {
+export function ConfirmRemove({ title, name: n, remove, joinsTrial, onClose, onRemoved, children }: RemoveProps) {
+  const onYes = async (): Promise<void> => {
+    const report = await remove();
+    const stays = t('{n} is defined in other files, so it is kept but disabled.', { n });
+    tellOutcome(report, report.note === undefined ? t('{n} removed.', { n }) : stays);
+    onRemoved();
+  };
   return (
-    <Confirm title={title} action={t('Remove')} onClose={onClose} onYes={async () => onRemoved((await remove()).data)}>
+    <Confirm title={title} action={t('Remove')} onClose={onClose} onYes={onYes}>
       <p>{children}</p>
       {joinsTrial && <TrialNote />}
     </Confirm>

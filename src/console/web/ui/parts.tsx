@@ -278,6 +278,31 @@ export function ActionForm({ onSend, ...rest }: FormHTMLAttributes<HTMLFormEleme
   return <form onSubmit={submit} {...rest} />;
 }
 
+/** Fields within a form that are no part of what it sends, such as those of a test. Enter must not send the form. */
+export function Aside({
+  look,
+  onEnter,
+  children,
+}: Children & { readonly look?: string; readonly onEnter?: () => void }) {
+  const onKeyDown = (event: KeyboardEvent): void => {
+    const isField = event.target instanceof HTMLInputElement || event.target instanceof HTMLSelectElement;
+    if (event.key !== 'Enter' || event.isComposing || !isField) return;
+    event.preventDefault();
+    onEnter?.();
+  };
+  return (
+    // biome-ignore lint/a11y/noStaticElementInteractions: it only takes the keys of the fields within
+    <div class={look} onKeyDown={onKeyDown}>
+      {children}
+    </div>
+  );
+}
+
+/** Below a live list that has had to let its oldest entries go. */
+export function OnlyNewest({ shown, most }: { readonly shown: number; readonly most: number }) {
+  return shown < most ? null : <Empty>{t('Only the newest {n} are shown.', { n: count(most) })}</Empty>;
+}
+
 export function Empty({ children }: Children) {
   return <p class="empty">{children}</p>;
 }
@@ -337,8 +362,14 @@ export function Dialog({
   title,
   onClose,
   wide = false,
+  role,
   children,
-}: Children & { readonly title: string; readonly onClose: () => void; readonly wide?: boolean }) {
+}: Children & {
+  readonly title: string;
+  readonly onClose: () => void;
+  readonly wide?: boolean;
+  readonly role?: 'alertdialog';
+}) {
   const element = useRef<HTMLDialogElement>(null);
   const id = useId();
   useEffect(() => {
@@ -346,7 +377,7 @@ export function Dialog({
     if (dialog !== null && !dialog.open) dialog.showModal();
   }, []);
   return (
-    <dialog ref={element} class={wide ? 'wide' : ''} aria-labelledby={id} onClose={onClose}>
+    <dialog ref={element} role={role} class={wide ? 'wide' : ''} aria-labelledby={id} onClose={onClose}>
       <header class="dialog-head">
         <h2 id={id}>{title}</h2>
         <IconButton icon="close" label={t('Close')} onClick={onClose} />

@@ -19,6 +19,11 @@ const PACKINGS = [
 type Unpack = (bytes: Uint8Array, packing: Packing) => string | null;
 type View = 'text' | 'json' | 'hex' | 'base64' | 'sparkplug' | Packing;
 
+/** The MQTT 5 properties of a message, as rows of Facts. */
+export function propertyRows(properties: Readonly<Record<string, unknown>>): (readonly [string, string])[] {
+  return Object.entries(properties).map(([name, value]) => [name, short(value, 2000)]);
+}
+
 /** Shows bytes as text, JSON, hex, base64, CBOR, MessagePack or Sparkplug B; defaults to the best fit. */
 export function Payload({ base64, topic, time, total }: Received & { readonly total?: number }) {
   const raw = fromBase64(base64);

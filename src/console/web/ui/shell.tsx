@@ -3,7 +3,7 @@
 import type { ComponentType } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { MeJson } from '../../../admin/api/session.ts';
-import { call, left, logout, me, reachable, textOf } from '../lib/api.ts';
+import { call, FIRST_USER, left, logout, me, reachable, textOf } from '../lib/api.ts';
 import { duration } from '../lib/format.ts';
 import { heardAt, Live, link, useData, useLoaded } from '../lib/live.ts';
 import { useNodeWatch } from '../lib/node.ts';
@@ -29,6 +29,7 @@ import { SecurityPage } from '../pages/security/security.tsx';
 import { SitesPage } from '../pages/sites.tsx';
 import { SparkplugPage } from '../pages/sparkplug.tsx';
 import { TopicsPage } from '../pages/topics/topics.tsx';
+import { SecondThought } from './changes.tsx';
 import { Icon, Mark } from './icons.tsx';
 import { IconButton } from './parts.tsx';
 import { Switches } from './switches.tsx';
@@ -171,6 +172,12 @@ function Console({ user, active }: { readonly user: MeJson; readonly active: boo
       <main ref={main} id="main" tabIndex={0}>
         {stale && <StaleBanner />}
         <h1>{current.title}</h1>
+        {user.via === 'open' && user.role !== 'admin' && (
+          <p class="note">
+            {t('Without a login, only root and the account of the gateway are admins. Make the first user with:')}{' '}
+            <code>{FIRST_USER}</code>
+          </p>
+        )}
         <TrialBanner />
         <Page key={current.id} />
       </main>
@@ -209,6 +216,7 @@ export function App() {
         </div>
       )}
       {user === null && (last === null ? <LoginPage key={words} /> : <LoginAgain key={words} />)}
+      {user && <SecondThought />}
       <Notices />
     </>
   );

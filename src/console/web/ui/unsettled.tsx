@@ -1,4 +1,4 @@
-// Changes that may not stay: the trial, which every page shows, and a mark on whatever a trial or a restart would end.
+// Changes that may not stay: the trial, which every page shows, and a mark on whatever a trial or a restart changes.
 import { call, can } from '../lib/api.ts';
 import { duration } from '../lib/format.ts';
 import { node, touches } from '../lib/node.ts';
@@ -49,7 +49,14 @@ export function TrialNote() {
 
 /** @param path of a key or block of the configuration */
 export function Unsettled({ path }: { readonly path: readonly string[] }) {
-  const { on_trial: onTrial, not_kept: notKept } = useStore(node) ?? {};
+  const { on_trial: onTrial, not_kept: notKept, waiting = [] } = useStore(node) ?? {};
+  const waits = touches(
+    waiting.map(({ key }) => key),
+    path,
+  );
   if (touches(onTrial, path)) return <Badge state="warn" text={t('on trial')} />;
-  return touches(notKept, path) ? <Badge state="warn" text={t('until the restart')} /> : null;
+  // A restart would end a change that is not kept, so it could never take effect.
+  if (touches(notKept, path))
+    return <Badge state="warn" text={waits ? t('no effect: not kept, and needs a restart') : t('until the restart')} />;
+  return waits ? <Badge state="warn" text={t('waits for a restart')} /> : null;
 }

@@ -16,9 +16,10 @@ import type { Caution, ChangeResult, JsonObject } from '../../../admin/admin.ts'
 import type { TrialStatus } from '../../../admin/sites/report.ts';
 import { within } from '../../../base/clock.ts';
 import { PHRASES } from '../../../base/text/phrases.ts';
+import { formatDuration } from '../../../base/text/units.ts';
 import type { Tree } from '../../../config/config.ts';
 import { changedKeys, type KeyChange } from '../../../config/reload.ts';
-import { formatDuration, parseDuration } from '../../../config/values.ts';
+import { parseDuration } from '../../../config/values.ts';
 import { type Degradation, faultOf } from '../../lifecycle.ts';
 import { type EditRequester, overridesOf, type Revision } from '../../manage/edits.ts';
 import { checkWritable, invalid, NotKept, unavailable } from '../../manage/kept.ts';
@@ -189,6 +190,8 @@ export class ConfigChanges {
     const { revision } = current;
     const keys = [...values.keys()].map((key) => key.split('.'));
     if (caution.dryRun === true || !keys.every(isLoginKey)) return null;
+    const unmet = caution.precondition?.();
+    if (unmet) return unmet;
     const set = new Map([...revision.set, ...[...values].map(([key, value]) => [key, String(value)] as const)]);
     // The usual way explains what is wrong with the keys.
     const asked = await this.trials.logins.applied(overridesOf(set)).catch(() => null);
@@ -259,7 +262,7 @@ export class ConfigChanges {
     const { caution, isReload = false, isRestart = false } = request;
     let proposal: Proposal;
     try {
-      const intent = await request.intent();
+      const intent = caution.precondition?.() ?? (await request.intent());
       if ('ok' in intent) return intent;
       proposal = propose(current, this.parts.load, intent);
     } catch (error) {
@@ -275,7 +278,7 @@ export class ConfigChanges {
     } catch (error) {
       return current.refuse(error, false);
     }
-    const doubts = proposal.warnings ?? [];
+    const doubts = [...(proposal.warnings ?? []), ...review.doubts];
     const warnings = [...doubts, ...review.warnings];
     proposal = { ...proposal, warnings, report: { ...proposal.report, ...review.report } };
     const asked = trialRequest(caution, confirmMs, current.revision.effective.config.remoteChanges.confirmWithinMs);

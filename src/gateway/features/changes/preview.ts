@@ -2,6 +2,7 @@
 // masked, and a block shows only the keys that differ from their defaults. Pure.
 import type { DifferenceJson } from '../../../admin/api/keeping.ts';
 import { isPemText } from '../../../base/net/pem.ts';
+import { formatDuration, formatSize } from '../../../base/text/units.ts';
 import type { Loaded, TreeValue } from '../../../config/config.ts';
 import { same, valueAt } from '../../../config/keep.ts';
 import { formatProblem, problemText } from '../../../config/problem.ts';
@@ -9,7 +10,6 @@ import { changedKeys, memberKey } from '../../../config/reload.ts';
 import type { Key } from '../../../config/schema/key.ts';
 import { formatPath } from '../../../config/text/node.ts';
 import { isList, isTree } from '../../../config/tree.ts';
-import { formatDuration, formatSize } from '../../../config/values.ts';
 import { shownDefault } from '../../manage/keys.ts';
 
 export function differencesOf(before: Loaded, after: Loaded): DifferenceJson[] {

@@ -13,6 +13,7 @@ import { phrase } from '../../../base/text/phrases.ts';
 import type { Config } from '../../../config/config.ts';
 import { authOptions } from '../../options.ts';
 import { buildPolicies } from '../../policies.ts';
+import { doubtsOf } from './doubts.ts';
 import { cutOf, namesOf } from './list.ts';
 import { Lockouts } from './lockouts.ts';
 import { Losses } from './losses.ts';
@@ -34,19 +35,25 @@ export interface Comparison {
   /** The topics, parties, logins and keys whose refusals and drops follow from the cuts. */
   readonly excused: readonly string[];
   readonly warnings: readonly string[];
+  /** See doubts.ts. */
+  readonly doubts: readonly string[];
 }
 
-/** Throws if the files of users, rights or schemas that `next` names are invalid. */
+/**
+ * Throws if the files of users, rights or schemas that `next` names are invalid.
+ * @param realms those after the change, if no file is to be read for them
+ */
 export async function compare(
   parts: CompareParts,
   traffic: RecentTraffic | null,
   next: Config,
   isRestart: boolean,
+  realms?: Routing['realm'],
 ): Promise<Comparison> {
   const { clock, current } = parts;
   const access = parts.access();
   const [was, is] = await Promise.all([current.config, next].map((config) => buildPolicies(config, new Metrics())));
-  const change = await access.prepare(authOptions(next, current.folder));
+  const change = realms ? { preview: realms, abort() {} } : await access.prepare(authOptions(next, current.folder));
   let pausedMs = performance.now();
   const pause = async (): Promise<void> => {
     if (performance.now() - pausedMs < SLICE_MS) return;
@@ -63,6 +70,7 @@ export async function compare(
       cuts: cuts.map((cut) => cutOf(cut, lockouts.logins)),
       untested: [...lockouts.untested],
       excused: [...lockouts.excused, ...losses.excused],
+      doubts: doubtsOf(sides),
       warnings: [
         ...(traffic?.isPartial === true ? [PARTIAL] : []),
         ...shortMemory(parts),

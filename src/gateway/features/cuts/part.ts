@@ -1,6 +1,8 @@
 // The part that says what a change would cut, and refuses a cut from a desk unless the desk accepts it. It records the
 // recent traffic only on a gateway with `site` or `http_server`. The code for either job is loaded when it is needed.
 import type { Caution, JsonObject } from '../../../admin/admin.ts';
+import type { Accounts } from '../../../auth/accounts/accounts.ts';
+import type { Realm } from '../../../auth/realm.ts';
 import type { Loaded } from '../../../config/config.ts';
 import { same } from '../../../config/keep.ts';
 import type { Part, Prepared, Transition } from '../../lifecycle.ts';
@@ -19,6 +21,8 @@ export interface CutsParts extends CompareParts {
 export interface Review {
   readonly report: JsonObject;
   readonly warnings: readonly string[];
+  /** The warnings that this very change brings. */
+  readonly doubts: readonly string[];
 }
 
 export class CutsPart implements Part {
@@ -72,7 +76,7 @@ export class CutsPart implements Part {
   ): Promise<Review> {
     const { dryRun = false, allowLockout = false, by } = caution;
     const health = by?.via === 'uplink' ? this.parts.health() : null;
-    if (!dryRun && health === null) return { report: {}, warnings: [] };
+    if (!dryRun && health === null) return { report: {}, warnings: [], doubts: [] };
     const { compare } = await import('./compare.ts');
     const { listed, triedCut } = await import('./list.ts');
     const found = await compare(this.parts, this.traffic, next.config, isRestart);
@@ -89,7 +93,11 @@ export class CutsPart implements Part {
     const all = [...cuts, ...tried];
     if (dryRun) {
       const tests = found.untested.map((door) => `a client or peer of ${door} has to connect again, as a test`);
-      return { report: { cuts: all }, warnings: [...found.warnings, ...(health === null ? [] : tests)] };
+      return {
+        report: { cuts: all },
+        warnings: [...found.warnings, ...(health === null ? [] : tests)],
+        doubts: found.doubts,
+      };
     }
     const accepted = allowLockout ? (caution.accept ?? all.map(({ id }) => id)) : [];
     const refused = cuts.filter(({ id }) => !accepted.includes(id)).map(({ text }) => text);
@@ -100,6 +108,22 @@ export class CutsPart implements Part {
     }
     health?.expect(next, { untested: found.untested, excused: found.excused, accepted });
     const shown = all.filter(({ id }) => accepted.includes(id));
-    return { report: shown.length === 0 ? {} : { cuts: shown }, warnings: [] };
+    return { report: shown.length === 0 ? {} : { cuts: shown }, warnings: [], doubts: [] };
+  }
+
+  /** The report of a dry run that would put these accounts into force. */
+  async reviewAccounts(accounts: Accounts): Promise<JsonObject> {
+    const { compare } = await import('./compare.ts');
+    const { listed } = await import('./list.ts');
+    const { realmWith } = await import('../../../auth/accounts/users.ts');
+    const realms = (listener: string): Realm => realmWith(this.parts.access().realm(listener), accounts);
+    const { cuts, warnings, doubts } = await compare(
+      this.parts,
+      this.traffic,
+      this.parts.current.config,
+      false,
+      realms,
+    );
+    return { cuts: listed(cuts), warnings: [...doubts, ...warnings], newWarnings: [...doubts] };
   }
 }

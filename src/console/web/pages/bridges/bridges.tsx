@@ -1,10 +1,12 @@
 // Bridges page: flow diagrams with live rates; add, edit, switch, remove; a rule test bench.
 
 import { useState } from 'preact/hooks';
+import type { BridgeStatusJson } from '../../../../admin/api/bridges.ts';
 import type { KeyInfo } from '../../../../admin/api/settings.ts';
 import type { InputOf } from '../../../../admin/client.ts';
 import { call, can } from '../../lib/api.ts';
 import { BlockSchema } from '../../lib/block.ts';
+import { change } from '../../lib/change.ts';
 import { bindForm, literalOptions, useAction } from '../../lib/form.ts';
 import { count, duration } from '../../lib/format.ts';
 import { kept, useKeeping } from '../../lib/keep.ts';
@@ -13,6 +15,7 @@ import { useStore } from '../../lib/store.ts';
 import { directionOf, shownState } from '../../lib/tracks.ts';
 import type { Bridge, BridgeActivity, ReqList, Rule } from '../../lib/types.ts';
 import { answerText, t } from '../../lib/words.ts';
+import { tellChange } from '../../ui/changes.tsx';
 import { type DrawnRule, Flow } from '../../ui/flow.tsx';
 import { ConfirmRemove, type Removing } from '../../ui/form.tsx';
 import { KeepCheck } from '../../ui/keep-check.tsx';
@@ -28,7 +31,6 @@ import {
   Switch,
   TextField,
 } from '../../ui/parts.tsx';
-import { attempt, tell } from '../../ui/toast.tsx';
 import { Unsettled } from '../../ui/unsettled.tsx';
 import { ConnectionTest } from './connection-test.tsx';
 import { BridgeDialog, writtenOf } from './dialog.tsx';
@@ -76,7 +78,7 @@ function BridgeCard({ bridge, live, onEdit, onRemove, onChanged }: CardProps) {
   const flip = (on: boolean): void => {
     const done = on ? t('Bridge {n} is on.', { n: bridge.name }) : t('Bridge {n} is off.', { n: bridge.name });
     const id = `POST /${bridge.kind}/bridges/{name}/${on ? 'enable' : 'disable'}` as const;
-    void attempt(() => call(id, inputOf(bridge)), done).then(onChanged);
+    void tellChange(change(id, inputOf(bridge)), done).then(onChanged);
   };
   return (
     <Panel
@@ -214,14 +216,11 @@ function RemoveBridge({ bridge, onClose, onRemoved }: Removing & { readonly brid
   return (
     <ConfirmRemove
       title={t('Remove bridge {n}?', { n: bridge.name })}
-      remove={() => call(`DELETE /${bridge.kind}/bridges/{name}`, inputOf(bridge))}
+      name={bridge.name}
+      remove={() => change(`DELETE /${bridge.kind}/bridges/{name}`, inputOf(bridge))}
       joinsTrial
       onClose={onClose}
-      onRemoved={(data) => {
-        if (data?.note !== undefined)
-          tell(t('{n} is defined in other files, so it is kept but disabled.', { n: bridge.name }));
-        onRemoved();
-      }}
+      onRemoved={onRemoved}
     >
       {keep === true
         ? t('Its connections are closed. A bridge defined in the configuration file stays there, disabled.')
@@ -236,7 +235,7 @@ export function BridgesPage() {
   const list = useLoaded(() => load('nng'), 'bridges', 10_000);
   const remote = useLoaded(() => load('mqtt'), 'remote', 10_000);
   const keys = useData('GET /config/keys', {});
-  const [editing, setEditing] = useState<{ bridge: Bridge | null; written?: object } | null>(null);
+  const [editing, setEditing] = useState<{ bridge: Bridge | null; written?: BridgeStatusJson } | null>(null);
   const [removing, setRemoving] = useState<Bridge | null>(null);
   const [bench, setBench] = useState(false);
   const all = [...(list.value ?? []), ...(remote.value ?? [])];

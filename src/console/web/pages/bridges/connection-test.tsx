@@ -9,7 +9,7 @@ import { call } from '../../lib/api.ts';
 import { useAction } from '../../lib/form.ts';
 import { date } from '../../lib/format.ts';
 import { answerText, language, t } from '../../lib/words.ts';
-import { Badge, Button, Failed, TextField } from '../../ui/parts.tsx';
+import { Aside, Badge, Button, Failed, TextField } from '../../ui/parts.tsx';
 
 type Certificate = NonNullable<ProbeStepJson['certificate']>;
 
@@ -99,7 +99,7 @@ export function ConnectionTest({ tested, onProblems }: ConnectionTestProps) {
     if (tested.document === null) run();
   }, []);
   return (
-    <div class="connection-test">
+    <Aside look="connection-test" onEnter={run}>
       <div class="line">
         <Button onClick={run} disabled={busy}>
           {busy ? t('Testing …') : t('Test connection')}
@@ -121,6 +121,6 @@ export function ConnectionTest({ tested, onProblems }: ConnectionTestProps) {
       )}
       <Failed error={error} />
       <div aria-live="polite">{steps !== null && <Steps steps={steps} />}</div>
-    </div>
+    </Aside>
   );
 }

@@ -2,16 +2,16 @@
 // edited as JSON. Errors from the gateway are shown at their field.
 import { useState } from 'preact/hooks';
 import type { ApiProblem, NngDirection } from '../../../../admin/admin.ts';
+import type { BridgeStatusJson } from '../../../../admin/api/bridges.ts';
 import type { KeyInfo } from '../../../../admin/api/settings.ts';
 import { ApiError } from '../../../../admin/client.ts';
 import { call } from '../../lib/api.ts';
 import { BlockSchema, type Draft, fieldText, pick, problemsBeside } from '../../lib/block.ts';
+import { type ChangeReport, change } from '../../lib/change.ts';
 import { kept } from '../../lib/keep.ts';
-import { refuseStale } from '../../lib/stale.ts';
 import type { Bridge } from '../../lib/types.ts';
 import { t } from '../../lib/words.ts';
 import { type BridgeLook, type FormBlock, flagOf, KeyFields, NameField, RuleEditors } from '../../ui/block.tsx';
-import type { SendChange } from '../../ui/changes.tsx';
 import { type Closing, FormDialog } from '../../ui/form.tsx';
 import { Alert, SelectField, TextField } from '../../ui/parts.tsx';
 import { ConnectionTest } from './connection-test.tsx';
@@ -56,7 +56,7 @@ function readJson(text: string): { document: Record<string, unknown> } | { probl
 }
 
 /** A bridge as the gateway has it now: its status, and only the keys that its user has set. */
-export async function writtenOf({ kind, name, type }: Bridge): Promise<object> {
+export async function writtenOf({ kind, name, type }: Bridge): Promise<BridgeStatusJson> {
   return (await call(`GET /${kind}/bridges/{name}`, { name, type: type ?? undefined, written: true })).data;
 }
 
@@ -65,20 +65,20 @@ interface DialogProps extends Closing {
   /** null for a new one. */
   readonly bridge: Bridge | null;
   /** See writtenOf(). The form starts with these keys, and saves no others. */
-  readonly written?: object;
+  readonly written?: BridgeStatusJson;
 }
 
-export function BridgeDialog({ keys, bridge, written = {}, ...closing }: DialogProps) {
+export function BridgeDialog({ keys, bridge, written, ...closing }: DialogProps) {
   const [kind, setKind] = useState<Kind>(bridge === null ? 'pub' : (bridge.type ?? 'mqtt'));
   const { schema, look } = formOf(keys, kind);
   const [initial] = useState<Draft>(() =>
-    bridge === null ? { ...look.starter, enable: true } : { ...schema.draftOf(written), name: bridge.name },
+    bridge === null ? { ...look.starter, enable: true } : { ...schema.draftOf(written ?? {}), name: bridge.name },
   );
   const [values, setValues] = useState(initial);
   const [problems, setProblems] = useState<readonly ApiProblem[]>([]);
-  const set = (change: Draft): void => {
-    if (typeof change.preset === 'string') choosePreset(change.preset);
-    else setValues({ ...values, ...change });
+  const set = (edit: Draft): void => {
+    if (typeof edit.preset === 'string') choosePreset(edit.preset);
+    else setValues({ ...values, ...edit });
   };
   const preset = { ...look.implied?.(values), ...schema.preset(values.preset) };
   const block: FormBlock = { schema, values, initial, preset, problems, set };
@@ -121,27 +121,22 @@ export function BridgeDialog({ keys, bridge, written = {}, ...closing }: DialogP
     look.finish?.(made.document, block);
     return { document: { ...made.document, name, type: kind === 'mqtt' ? undefined : kind } };
   };
-  const save = async (change: (send: SendChange) => Promise<void>): Promise<string> => {
+  const save = async (): Promise<ChangeReport> => {
     const made = document();
     if ('problem' in made) throw new ApiError(0, made.problem);
     const [list, type] = kind === 'mqtt' ? ([kind, undefined] as const) : (['nng', kind] as const);
     const input = { keep: kept(), body: made.document };
-    if (bridge === null) await change((query) => call(`POST /${list}/bridges`, { ...query, ...input }));
-    else {
-      const now = writtenOf(bridge).then((one) => schema.draftOf(one));
-      await refuseStale(schema.draftOf(written), now);
-      await change((query) => call(`PUT /${list}/bridges/{name}`, { ...query, name, type, ...input }));
-    }
-    return bridge === null ? t('Bridge {n} added.', { n: name }) : t('Bridge {n} changed.', { n: name });
+    if (bridge === null) return change(`POST /${list}/bridges`, input);
+    return change(`PUT /${list}/bridges/{name}`, { name, type, if_match: written?.etag, ...input });
   };
+  const done = bridge === null ? t('Bridge {n} added.', { n: name }) : t('Bridge {n} changed.', { n: name });
 
   const others = problemsBeside(problems, shown);
   const inMore = others.find(({ pointer }) => pointer !== '')?.message;
   const title = bridge === null ? t('Add a bridge') : t('Bridge {n}', { n: name });
   return (
     <FormDialog
-      {...{ title, save }}
-      subject={[kind, values, more]}
+      {...{ title, save, done }}
       {...closing}
       onProblems={setProblems}
       enable={flagOf(block, 'enable')}

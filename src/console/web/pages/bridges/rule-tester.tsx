@@ -15,7 +15,7 @@ import { sampleTopic } from '../../lib/topic-filter.ts';
 import type { ReqList, Rule } from '../../lib/types.ts';
 import { answerText, t } from '../../lib/words.ts';
 import { FrameBytes } from '../../ui/frame-bytes.tsx';
-import { Alert, Badge, Check, Choice, Facts, TextField } from '../../ui/parts.tsx';
+import { Alert, Aside, Badge, Check, Choice, Facts, TextField } from '../../ui/parts.tsx';
 
 /** A rule's direction: pub turns messages into frames, sub frames into messages. */
 export type Direction = 'pub' | 'sub';
@@ -82,7 +82,7 @@ function Result({ tried, input, rule, list }: TesterProps & { tried: Fetched<Nng
   if (!outcome.matched)
     return (
       <p>
-        <Badge state="off" text={t('no match')} /> {outcome.reason}
+        <Badge state="off" text={t('no match')} /> {answerText(outcome.reason ?? '')}
       </p>
     );
   const matches = <Badge state="good" text={t('matches')} />;
@@ -143,7 +143,7 @@ export function RuleTester(props: TesterProps) {
   const input = inputBytes(trial);
   const tried = useData('POST /nng/test', { body: useSettled(bodyOf(props, trial, input ?? new Uint8Array(0))) });
   return (
-    <div class="tester">
+    <Aside look="tester">
       <div class="fields">
         {type === 'pub' && <TextField label={t('Topic of the message')} {...field('topic')} mono />}
         <TextField
@@ -173,6 +173,6 @@ export function RuleTester(props: TesterProps) {
           </p>
         ))}
       </div>
-    </div>
+    </Aside>
   );
 }

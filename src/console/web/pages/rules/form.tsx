@@ -4,11 +4,10 @@ import { useState } from 'preact/hooks';
 import type { ApiProblem } from '../../../../admin/admin.ts';
 import { ApiError } from '../../../../admin/client.ts';
 import type { RULE } from '../../../../config/schema/rules.ts';
-import { call } from '../../lib/api.ts';
 import { type BlockSchema, type Draft, fieldText, type KeysOf, problemsAt, problemsBeside } from '../../lib/block.ts';
+import { type ChangeReport, change } from '../../lib/change.ts';
 import { kept } from '../../lib/keep.ts';
 import { useData } from '../../lib/live.ts';
-import { refuseStale } from '../../lib/stale.ts';
 import type { ConfigTree, RuleRow } from '../../lib/types.ts';
 import { t } from '../../lib/words.ts';
 import {
@@ -21,7 +20,6 @@ import {
   NameField,
   QOS_WORDS,
 } from '../../ui/block.tsx';
-import type { SendChange } from '../../ui/changes.tsx';
 import { type Closing, FormDialog, TestToggle } from '../../ui/form.tsx';
 import { Alert, Button, IconButton, TextField } from '../../ui/parts.tsx';
 import { RuleTrial } from './trial.tsx';
@@ -206,12 +204,6 @@ function repeatedKey(rows: unknown): string | undefined {
   return keys.find((key, i) => keys.indexOf(key) < i);
 }
 
-/** A rule as the gateway has it now; undefined if there is none. */
-async function currentDraft(schema: BlockSchema, name: string): Promise<Draft | undefined> {
-  const rule = (await call('GET /rules')).data.find((one) => one.name === name);
-  return rule && schema.draftOf(rule);
-}
-
 interface DialogProps extends Closing {
   readonly schema: BlockSchema;
   /** null for a new one. */
@@ -224,10 +216,10 @@ export function RuleDialog({ schema, rule, ...closing }: DialogProps) {
     isNew ? {} : { ...schema.withoutDefaults(schema.draftOf(rule)), name: rule.name },
   );
   const [problems, setProblems] = useState<readonly ApiProblem[]>([]);
-  const set = (change: Draft): void => {
-    setValues({ ...values, ...change });
+  const set = (edit: Draft): void => {
+    setValues({ ...values, ...edit });
     // Editing a field clears its error.
-    setProblems(problemsBeside(problems, Object.keys(change)));
+    setProblems(problemsBeside(problems, Object.keys(edit)));
   };
   const block: FormBlock = { schema, values, initial: {}, preset: {}, problems, set };
   const config = useData('GET /config', {}).value as ConfigTree | null;
@@ -235,20 +227,18 @@ export function RuleDialog({ schema, rule, ...closing }: DialogProps) {
   const shown = ['name', 'set', ...[...source, ...target, ...pace].map(({ key }) => key)];
   const name = fieldText(values.name).trim();
   const body = schema.documentOf(values);
-  const save = async (change: (send: SendChange) => Promise<void>): Promise<string> => {
+  const save = async (): Promise<ChangeReport> => {
     if (name === '') throw new ApiError(0, { pointer: '/name', message: t('A name is required.') });
     const twice = repeatedKey(values.set);
     if (twice !== undefined)
       throw new ApiError(0, { pointer: '/set', message: t('The key {n} comes twice.', { n: twice }) });
-    await refuseStale(rule && schema.draftOf(rule), currentDraft(schema, name));
-    await change((query) => call('PUT /rules/{name}', { ...query, name, keep: kept(), body }));
-    return isNew ? t('Rule {n} added.', { n: name }) : t('Rule {n} changed.', { n: name });
+    return change('PUT /rules/{name}', { name, if_match: rule?.etag ?? 'new', keep: kept(), body });
   };
+  const done = isNew ? t('Rule {n} added.', { n: name }) : t('Rule {n} changed.', { n: name });
   const title = isNew ? t('Add a rule') : t('Rule {n}', { n: name });
   return (
     <FormDialog
-      {...{ title, save }}
-      subject={values}
+      {...{ title, save, done }}
       {...closing}
       onProblems={setProblems}
       enable={flagOf(block, 'enable')}
@@ -265,7 +255,9 @@ export function RuleDialog({ schema, rule, ...closing }: DialogProps) {
         <KeyFields block={block} fields={pace} />
       </details>
       <Alert>{problemsBeside(problems, shown).at(0)?.message}</Alert>
-      <TestToggle>{() => <RuleTrial rule={body} from={fieldText(values.from)} />}</TestToggle>
+      <TestToggle>
+        {() => <RuleTrial rule={body} from={fieldText(values.from)} hasWindow={kindOf(block) === 'windows'} />}
+      </TestToggle>
     </FormDialog>
   );
 }

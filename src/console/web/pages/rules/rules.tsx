@@ -3,15 +3,16 @@
 import { useState } from 'preact/hooks';
 import { call, can } from '../../lib/api.ts';
 import { BlockSchema, fieldText } from '../../lib/block.ts';
+import { type ChangeReport, change } from '../../lib/change.ts';
 import { count, date } from '../../lib/format.ts';
 import { kept, useKeeping } from '../../lib/keep.ts';
 import { useData } from '../../lib/live.ts';
 import type { RuleRow } from '../../lib/types.ts';
-import { t } from '../../lib/words.ts';
+import { answerText, t } from '../../lib/words.ts';
+import { tellChange } from '../../ui/changes.tsx';
 import { ConfirmRemove, TestToggle } from '../../ui/form.tsx';
 import { KeepCheck } from '../../ui/keep-check.tsx';
 import { Badge, Button, Empty, Facts, Failed, IconButton, Panel, Switch } from '../../ui/parts.tsx';
-import { attempt, tell } from '../../ui/toast.tsx';
 import { Unsettled } from '../../ui/unsettled.tsx';
 import { RuleDialog } from './form.tsx';
 import { SilentTopics } from './silent.tsx';
@@ -24,6 +25,10 @@ const INTENDED = ['filtered', 'unchanged', 'heard', 'repeated', 'lifeless', 'cle
 /** NanoMQ's rules.repub rules have no document; they are edited in their file. */
 function isForeign(rule: RuleRow): boolean {
   return rule.name.startsWith('repub:');
+}
+
+function hasWindow({ window }: RuleRow): boolean {
+  return Number.parseFloat(fieldText(window)) > 0;
 }
 
 function targetsOf(rule: RuleRow): string {
@@ -55,6 +60,16 @@ function Counters({ rule }: { readonly rule: RuleRow }) {
           <b>{count(rule.failed_columns ?? 0)}</b> NULL
         </span>
       )}
+      {rule.series !== undefined && (
+        <span>
+          <b>{count(rule.series)}</b> {t('series')}
+        </span>
+      )}
+      {Boolean(rule.untimed) && (
+        <span class="warn-text">
+          <b>{count(rule.untimed ?? 0)}</b> {t('without a usable time')}
+        </span>
+      )}
       {rule.watched !== undefined && (
         <span class={rule.silent === 0 ? '' : 'warn-text'}>
           <b>{count(rule.silent ?? 0)}</b> {t('silent of {n}', { n: count(rule.watched) })}
@@ -71,7 +86,9 @@ function Saying({ rule }: { readonly rule: RuleRow }) {
   const rows: (readonly [string, preact.ComponentChildren])[] = [
     [t('From'), code([rule.from ?? []].flat().join(', '))],
     ...(rule.each ? [[t('For each item of'), code(rule.each)] as const] : []),
-    ...(rule.series === undefined ? [] : [[t('Sum up in windows of'), code(fieldText(rule.window))] as const]),
+    ...(hasWindow(rule) ? [[t('Sum up in windows of'), code(fieldText(rule.window))] as const] : []),
+    ...(rule.value ? [[t('Value (CEL)'), code(rule.value)] as const] : []),
+    ...(rule.time ? [[t('Time of a reading (CEL)'), code(rule.time)] as const] : []),
     ...(rule.watched === undefined ? [] : [[t('Alarm after silence of'), code(fieldText(rule.silent_for))] as const]),
     ...(rule.where ? [[t('Where'), code(rule.where)] as const] : []),
     ...(set.length > 0
@@ -100,12 +117,12 @@ function RuleCard({
   const flip = (on: boolean): void => {
     const done = on ? t('Rule {n} is on.', { n: name }) : t('Rule {n} is off.', { n: name });
     // The page's own copy may be older than somebody's change.
-    const send = async (own: BlockSchema): Promise<unknown> => {
+    const send = async (own: BlockSchema): Promise<ChangeReport> => {
       const { data: now } = await call('GET /rules/{name}', { name });
       const body = { ...own.documentOf(own.withoutDefaults(own.draftOf(now))), enable: on };
-      return call('PUT /rules/{name}', { name, keep: kept(), body });
+      return change('PUT /rules/{name}', { name, if_match: now.etag, keep: kept(), body });
     };
-    if (schema !== null) void attempt(() => send(schema), done).then(onChanged);
+    if (schema !== null) void tellChange(send(schema), done).then(onChanged);
   };
   return (
     <Panel
@@ -131,12 +148,19 @@ function RuleCard({
       {Boolean(rule.silent) && <SilentTopics name={name} total={rule.silent ?? 0} onChanged={onChanged} />}
       {error !== null && (
         <p class="failed">
-          {t('Last error')} ({date(Date.parse(error.at))}, <code>{error.topic}</code>): {error.text}
+          {t('Last error')} ({date(Date.parse(error.at))}, <code>{error.topic}</code>): {answerText(error.text)}
         </p>
       )}
       {can('operator') && (
         <TestToggle>
-          {() => <RuleTrial rule={name} version={schema?.draftOf(rule)} from={fieldText(rule.from)} />}
+          {() => (
+            <RuleTrial
+              rule={name}
+              version={schema?.draftOf(rule)}
+              from={fieldText(rule.from)}
+              hasWindow={hasWindow(rule)}
+            />
+          )}
         </TestToggle>
       )}
     </Panel>
@@ -181,18 +205,11 @@ export function RulesPage() {
       {removing !== null && (
         <ConfirmRemove
           title={t('Remove rule {n}?', { n: removing.name })}
-          remove={() => call('DELETE /rules/{name}', { name: removing.name, keep: kept() })}
+          name={removing.name}
+          remove={() => change('DELETE /rules/{name}', { name: removing.name, keep: kept() })}
           onClose={() => setRemoving(null)}
           joinsTrial
-          onRemoved={(data) => {
-            const n = removing.name;
-            tell(
-              data?.note === undefined
-                ? t('Rule {n} removed.', { n })
-                : t('{n} is defined in other files, so it is kept but disabled.', { n }),
-            );
-            list.reload();
-          }}
+          onRemoved={list.reload}
         >
           {keep === true
             ? t('Messages that it holds back are sent first. A rule of the configuration file is only disabled.')

@@ -10,9 +10,9 @@ import { useAction, useForm } from '../../lib/form.ts';
 import { count, duration, short } from '../../lib/format.ts';
 import { useLoaded } from '../../lib/live.ts';
 import { sampleTopic } from '../../lib/topic-filter.ts';
-import { t } from '../../lib/words.ts';
+import { answerText, t } from '../../lib/words.ts';
 import { QosField } from '../../ui/form.tsx';
-import { Badge, Button, Failed, TextField } from '../../ui/parts.tsx';
+import { Aside, Badge, Button, Failed, TextField } from '../../ui/parts.tsx';
 import { Table, type TableColumn } from '../../ui/table.tsx';
 
 const LIVE = { seconds: 5, count: 20 };
@@ -38,7 +38,7 @@ function Outcome({ outcome }: { readonly outcome: RuleOutcomeJson }) {
           state={outcome.outcome === 'error' ? 'bad' : 'off'}
           text={outcome.outcome === 'error' ? t('error') : t('filtered')}
         />{' '}
-        {outcome.reason}
+        {answerText(outcome.reason ?? '')}
       </p>
     );
   return (
@@ -49,7 +49,12 @@ function Outcome({ outcome }: { readonly outcome: RuleOutcomeJson }) {
         {outcome.after_ms !== undefined && `, ${t('after {n} of silence', { n: duration(outcome.after_ms) })}`}
       </p>
       <pre class="result">{short(shown(outcome), 4000)}</pre>
-      {outcome.reason !== undefined && <p class="warn-text">NULL: {outcome.reason}</p>}
+      {outcome.reason !== undefined && (
+        <p class="warn-text">
+          {outcome.table === undefined ? '' : 'NULL: '}
+          {answerText(outcome.reason)}
+        </p>
+      )}
     </>
   );
 }
@@ -62,9 +67,22 @@ function messageCell(message: LiveOutcomeJson['from']) {
   );
 }
 
+function sourceCell({ from, messages = 1 }: LiveOutcomeJson) {
+  return (
+    <>
+      {messageCell(from)} {messages > 1 && <span class="muted">{t('and {n} more', { n: count(messages - 1) })}</span>}
+    </>
+  );
+}
+
 function resultCell(one: RuleOutcomeJson) {
-  if (one.outcome === 'passed') return messageCell(one);
-  return <span class={one.outcome === 'error' ? 'warn-text' : 'muted'}>{one.reason}</span>;
+  const isWarning = one.outcome !== 'filtered';
+  return (
+    <>
+      {one.outcome === 'passed' && messageCell(one)}{' '}
+      {one.reason !== undefined && <span class={isWarning ? 'warn-text' : 'muted'}>{answerText(one.reason)}</span>}
+    </>
+  );
 }
 
 function Items({ items }: { readonly items: readonly ItemOutcomeJson[] }) {
@@ -87,17 +105,19 @@ interface TrialProps {
   readonly version?: unknown;
   /** The rule's filters, one per line. */
   readonly from: string;
+  /** It sums up several messages, so the sample is a list of them. */
+  readonly hasWindow: boolean;
 }
 
 /** The rule's result for each message in the next few seconds. */
-function Live({ rule, version }: Omit<TrialProps, 'from'>) {
+function Live({ rule, version }: Pick<TrialProps, 'rule' | 'version'>) {
   const { busy, value, error, run } = useAction(
     () => call('POST /rules/test', { body: { rule, live: LIVE } }),
     [rule, version],
   );
   const seen = value === null || 'outcome' in value.data ? null : value.data;
   const columns: TableColumn<LiveOutcomeJson>[] = [
-    { title: t('Message'), cell: ({ from }) => messageCell(from) },
+    { title: t('Message'), cell: sourceCell },
     { title: t('Result'), cell: (one) => (one.items === undefined ? resultCell(one) : <Items items={one.items} />) },
   ];
   return (
@@ -111,24 +131,33 @@ function Live({ rule, version }: Omit<TrialProps, 'from'>) {
   );
 }
 
-export function RuleTrial({ rule, version, from }: TrialProps) {
+export function RuleTrial({ rule, version, from, hasWindow }: TrialProps) {
   const filter = from.split('\n').find((one) => one !== '' && !one.startsWith('nng:')) ?? '';
   const { values: sample, field } = useForm({ topic: sampleTopic(filter), payload: '{"temp":21.5}', qos: '0' });
-  const body = useSettled({ rule, ...sample, qos: Number(sample.qos) as Qos });
+  const lines = sample.payload.split('\n').filter((line) => line.trim() !== '');
+  const payloads = hasWindow && lines.length > 0 ? lines : undefined;
+  const body = useSettled({ rule, ...sample, payloads, qos: Number(sample.qos) as Qos });
   const load = async () => (await call('POST /rules/test', { body })).data;
   const { value, error } = useLoaded(load, JSON.stringify([body, version]));
   return (
-    <div class="tester">
+    <Aside look="tester">
       <div class="fields">
         <TextField label={t('Topic of the message')} {...field('topic')} mono />
         <QosField {...field('qos')} />
-        <TextField label={t('Payload')} {...field('payload')} rows={2} mono wide />
+        <TextField
+          label={t('Payload')}
+          {...field('payload')}
+          hint={hasWindow ? t('one message on each line') : undefined}
+          rows={hasWindow ? 4 : 2}
+          mono
+          wide
+        />
       </div>
       <div class="outcome" aria-live="polite">
         <Failed error={error} />
         {error === null && value !== null && 'outcome' in value && <Outcome outcome={value} />}
       </div>
       <Live rule={rule} version={version} />
-    </div>
+    </Aside>
   );
 }

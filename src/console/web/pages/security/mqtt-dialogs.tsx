@@ -6,10 +6,9 @@ import type { ApiProblem } from '../../../../admin/admin.ts';
 import type { AclJson, MqttGroupJson, MqttRoleJson, MqttUserJson } from '../../../../admin/api/accounts.ts';
 import type { InputOf } from '../../../../admin/client.ts';
 import { namesOf, usesOf } from '../../lib/accounts.ts';
-import { call } from '../../lib/api.ts';
 import { problemsAt, problemsBeside } from '../../lib/block.ts';
+import { type ChangeReport, change } from '../../lib/change.ts';
 import { type Binding, bindForm, useForm } from '../../lib/form.ts';
-import { refuseStale } from '../../lib/stale.ts';
 import { t } from '../../lib/words.ts';
 import { type Closing, FormDialog, SecretField } from '../../ui/form.tsx';
 import { Alert, Button, Check, IconButton, SelectField, TextField } from '../../ui/parts.tsx';
@@ -20,16 +19,16 @@ interface FrameProps extends Closing {
   readonly name: string | undefined;
   readonly wide?: boolean;
   readonly onProblems?: (problems: readonly ApiProblem[]) => void;
-  readonly send: (name: string) => Promise<unknown>;
+  readonly send: (name: string) => Promise<ChangeReport>;
   readonly children: ComponentChildren;
 }
 
 /** A dialog whose first field is the name. */
 function Frame({ name: initial, send, children, ...dialog }: FrameProps) {
   const [name, setName] = useState(initial ?? '');
-  const save = (): Promise<string> => send(initial ?? name.trim()).then(() => t('{n} saved.', { n: name }));
+  const save = (): Promise<ChangeReport> => send(initial ?? name.trim());
   return (
-    <FormDialog {...dialog} save={save} incomplete={name.trim() === ''}>
+    <FormDialog {...dialog} save={save} done={t('{n} saved.', { n: name })} incomplete={name.trim() === ''}>
       <TextField label={t('Name')} value={name} onValue={setName} disabled={initial !== undefined} mono />
       {children}
     </FormDialog>
@@ -50,7 +49,7 @@ export function MqttUserDialog({ user, ...closing }: Closing & { readonly user: 
     enabled: user?.disabled !== true,
   });
   const { password, clientId, roles, groups, enabled } = values;
-  const send = (name: string): Promise<unknown> =>
+  const send = (name: string): Promise<ChangeReport> =>
     put('users', name, user, {
       ...(password === '' ? {} : { password }),
       ...(clientId === (user?.clientid ?? '') ? {} : { clientid: clientId.trim() }),
@@ -83,7 +82,7 @@ export function MqttGroupDialog({ group, ...closing }: Closing & { readonly grou
     roles: namesOf(group?.roles).join('\n'),
     members: namesOf(group?.clients).join('\n'),
   });
-  const send = (name: string): Promise<unknown> =>
+  const send = (name: string): Promise<ChangeReport> =>
     put('groups', name, group, {
       roles: usesOf(values.roles, 'rolename', group?.roles),
       clients: usesOf(values.members, 'username', group?.clients),
@@ -170,7 +169,7 @@ export function MqttRoleDialog({ role, ...closing }: Closing & { readonly role: 
     (role?.acls ?? [EMPTY_ACL]).map((acl) => ({ ...acl, priority: String(acl.priority ?? '') })),
   );
   const [problems, setProblems] = useState<readonly ApiProblem[]>([]);
-  const send = (name: string): Promise<unknown> =>
+  const send = (name: string): Promise<ChangeReport> =>
     put('roles', name, role, {
       acls: acls.map(({ priority, topic, ...acl }) => ({
         ...acl,
@@ -207,16 +206,11 @@ export function MqttRoleDialog({ role, ...closing }: Closing & { readonly role: 
 }
 
 /** @param seen the entry as the page has it; null for a new one */
-export async function put<Kind extends 'users' | 'groups' | 'roles'>(
+export function put<Kind extends 'users' | 'groups' | 'roles'>(
   kind: Kind,
   name: string,
-  seen: object | null,
+  seen: { readonly etag?: string } | null,
   body: InputOf<`PUT /mqtt/${Kind}/{name}`>['body'],
-): Promise<void> {
-  const path = `/mqtt/${kind as 'users'}/{name}` as const;
-  await refuseStale(
-    seen,
-    call(`GET ${path}`, { name }).then(({ data }) => data),
-  );
-  await call(`PUT ${path}`, { name, body: body as object });
+): Promise<ChangeReport> {
+  return change(`PUT /mqtt/${kind as 'users'}/{name}`, { name, if_match: seen?.etag ?? 'new', body: body as object });
 }

@@ -5,14 +5,14 @@ import type { AssignmentJson, MqttGroupJson, MqttRoleJson, MqttUserJson } from '
 import { ApiError } from '../../../../admin/client.ts';
 import { namesOf } from '../../lib/accounts.ts';
 import { call } from '../../lib/api.ts';
+import { change } from '../../lib/change.ts';
 import { useData, useLoaded } from '../../lib/live.ts';
 import { t } from '../../lib/words.ts';
-import { SwitchOn } from '../../ui/changes.tsx';
+import { SwitchOn, tellChange } from '../../ui/changes.tsx';
 import { type Closing, ConfirmRemove } from '../../ui/form.tsx';
 import { Pager } from '../../ui/pager.tsx';
 import { Badge, Button, Choice, Failed, IconButton, Panel, SearchBox, Switch } from '../../ui/parts.tsx';
 import { Table, type TableColumn } from '../../ui/table.tsx';
-import { attempt } from '../../ui/toast.tsx';
 import { aclWords, MqttGroupDialog, MqttRoleDialog, MqttUserDialog, put } from './mqtt-dialogs.tsx';
 
 type Kind = 'users' | 'groups' | 'roles';
@@ -47,7 +47,7 @@ function LoginSwitch({ user, onChanged }: { readonly user: Row; readonly onChang
   const name = nameOf(user);
   const flip = (on: boolean): void => {
     const done = on ? t('{n} may log in.', { n: name }) : t('{n} may not log in.', { n: name });
-    void attempt(() => put('users', name, user, { disabled: !on }), done).then(onChanged);
+    void tellChange(put('users', name, user, { disabled: !on }), done).then(onChanged);
   };
   return <Switch label={t('{n} may log in', { n: name })} value={user.disabled !== true} onValue={flip} />;
 }
@@ -82,7 +82,7 @@ function DefaultAccess() {
     unsubscribe: t('unsubscribe'),
   };
   const flip = (name: string, on: boolean): void => {
-    void attempt(() => call('PUT /mqtt/default_access', { body: { [name]: on } }), t('Saved.')).then(loaded.reload);
+    void tellChange(change('PUT /mqtt/default_access', { body: { [name]: on } }), t('Saved.')).then(loaded.reload);
   };
   return (
     <Panel title={t('When no role matches')}>
@@ -108,7 +108,8 @@ function EditDialog({ kind, row, ...closing }: Closing & { readonly kind: Kind; 
 function NotConfigured({ onDone }: { readonly onDone: () => void }) {
   return (
     <Panel title={t('MQTT users are switched off')}>
-      <p>{t('With auth.dynamic_security, users, groups and roles are managed here. Password files stay valid.')}</p>
+      <p>{t('With auth.dynamic_security, users, groups and roles are managed here.')}</p>
+      <p>{t('The users of a password file can still log in, but may do only what an ACL grants them.')}</p>
       <p>{t('Clients without a login are then refused, unless auth.allow_anonymous is set.')}</p>
       <SwitchOn
         label={t('Switch on MQTT users')}
@@ -175,7 +176,8 @@ export function MqttUsersPage() {
       {removing !== null && (
         <ConfirmRemove
           title={t('Remove {n}?', { n: removing })}
-          remove={() => call(`DELETE /mqtt/${kind}/{name}`, { name: removing })}
+          name={removing}
+          remove={() => change(`DELETE /mqtt/${kind}/{name}`, { name: removing })}
           onClose={() => setRemoving(null)}
           onRemoved={list.reload}
         >

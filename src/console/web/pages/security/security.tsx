@@ -10,7 +10,7 @@ import { useAction, useForm } from '../../lib/form.ts';
 import { date } from '../../lib/format.ts';
 import { type Fetched, useData } from '../../lib/live.ts';
 import type { ConfigTree } from '../../lib/types.ts';
-import { t } from '../../lib/words.ts';
+import { answerText, t } from '../../lib/words.ts';
 import { ActionForm, Badge, Button, Empty, Failed, Panel, SearchBox, SelectField, TextField } from '../../ui/parts.tsx';
 import { Table, type TableColumn } from '../../ui/table.tsx';
 import { WebUsers } from './web-users.tsx';
@@ -68,7 +68,7 @@ function Explain() {
           <span aria-live="polite" class="verdict">
             {verdict !== null && (
               <>
-                <Badge state={verdict.allowed ? 'allowed' : 'denied'} /> {verdict.rule}
+                <Badge state={verdict.allowed ? 'allowed' : 'denied'} /> {answerText(verdict.rule)}
               </>
             )}
           </span>
@@ -83,7 +83,9 @@ function Explain() {
 function rightsOf(row: ListenerJson): string {
   const parts = [row.acl_file ?? '', row.rules ? 'auth.acl.rules' : ''].filter((part) => part !== '');
   if (row.sources.includes('dynamic_security')) parts.push('auth.dynamic_security');
-  return parts.length === 0 ? t('no ACL: all actions are allowed') : parts.join(', ');
+  if (parts.length > 0) return parts.join(', ');
+  // A token, a directory, a service or a hook may bring rights of its own.
+  return row.sources.some((source) => source !== 'certificate') ? t('no ACL') : t('no ACL: all actions are allowed');
 }
 
 function usersCell({ users_count: count, sources }: ListenerJson) {
@@ -150,7 +152,7 @@ function whoOf({ permit: _, action: __, topics: ___, ...who }: AclRule): string 
 
 function Rules({ auth }: { readonly auth: AuthConfig }) {
   const rules = auth.acl?.rules ?? [];
-  if (rules.length === 0) return null;
+  if (rules.length === 0 || auth.acl?.enable === false) return null;
   const columns: TableColumn<AclRule>[] = [
     { title: '#', look: 'muted', cell: (_, index) => index },
     { title: t('Verdict'), cell: ({ permit }) => <Badge state={permit === 'allow' ? 'allowed' : 'denied'} /> },

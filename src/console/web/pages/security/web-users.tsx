@@ -1,20 +1,18 @@
 // Security page: listing, adding, editing and removing console and API users. Admins only.
 import { useState } from 'preact/hooks';
 import type { ApiProblem, Role } from '../../../../admin/admin.ts';
-import type { KeptJson } from '../../../../admin/api/keeping.ts';
 import type { WebUserJson } from '../../../../admin/api/users.ts';
 import type { ReplyOf } from '../../../../admin/client.ts';
-import { call, me } from '../../lib/api.ts';
+import { me } from '../../lib/api.ts';
 import { problemsBeside } from '../../lib/block.ts';
+import { type ChangeReport, change } from '../../lib/change.ts';
 import { useForm } from '../../lib/form.ts';
 import { kept } from '../../lib/keep.ts';
 import { useReply } from '../../lib/live.ts';
-import { refuseStale } from '../../lib/stale.ts';
 import { t } from '../../lib/words.ts';
 import { type Closing, ConfirmRemove, FormDialog, SecretField } from '../../ui/form.tsx';
 import { Alert, Badge, Button, Failed, IconButton, Panel, SelectField, TextField } from '../../ui/parts.tsx';
 import { Table, type TableColumn } from '../../ui/table.tsx';
-import { tell } from '../../ui/toast.tsx';
 import { Unsettled } from '../../ui/unsettled.tsx';
 
 const TONES: Readonly<Record<Role, string>> = { viewer: 'off', operator: 'info', admin: 'good' };
@@ -27,10 +25,6 @@ function roles(): readonly (readonly [Role, string])[] {
   ];
 }
 
-function tellUnsaved(outcome: KeptJson | undefined): void {
-  if (outcome?.unsaved !== undefined) tell(outcome.unsaved, true);
-}
-
 /** @param user null for a new one */
 function UserDialog({ user, ...closing }: Closing & { readonly user: WebUserJson | null }) {
   const [problems, setProblems] = useState<readonly ApiProblem[]>([]);
@@ -39,16 +33,14 @@ function UserDialog({ user, ...closing }: Closing & { readonly user: WebUserJson
     new Map(problems.map(({ pointer, message }) => [pointer.slice(1), message])),
   );
   const name = values.name.trim();
-  const save = async (): Promise<string> => {
-    const now = call('GET /users').then(({ data }) => data.find(({ username }) => username === name));
-    await refuseStale(user, now);
+  const save = (): Promise<ChangeReport> => {
     const body = { role: values.role, password: values.password || undefined };
-    tellUnsaved((await call('PUT /users/{name}', { name, keep: kept(), body })).data);
-    return user === null ? t('User {n} added.', { n: name }) : t('User {n} changed.', { n: name });
+    return change('PUT /users/{name}', { name, if_match: user?.etag ?? 'new', keep: kept(), body });
   };
+  const done = user === null ? t('User {n} added.', { n: name }) : t('User {n} changed.', { n: name });
   const title = user === null ? t('Add a user') : t('User {n}', { n: name });
   return (
-    <FormDialog {...{ title, save }} {...closing} onProblems={setProblems} incomplete={name === ''} keepable>
+    <FormDialog {...{ title, save, done }} {...closing} onProblems={setProblems} incomplete={name === ''} keepable>
       <TextField label={t('Name')} {...field('name')} disabled={user !== null} mono />
       <SelectField label={t('Role')} {...field('role')} options={roles()} />
       <SecretField
@@ -69,12 +61,16 @@ function Note({ users }: { readonly users: ReplyOf<'GET /users'> }) {
         {t('Only tokens are accepted; their role claim sets the permissions. Users with passwords cannot log in.')}
       </p>
     );
-  if (users.auth_type === 'no_auth' || users.data.length === 0) {
+  if (users.auth_type === 'no_auth')
     return (
       <p class="note">{t('No login: anyone on this machine is admin; the console is not reachable from elsewhere.')}</p>
     );
-  }
-  return null;
+  if (users.data.length > 0) return null;
+  return (
+    <p class="note">
+      {t('No login: root and the account of the gateway are admins, and other accounts of this machine are operators.')}
+    </p>
+  );
 }
 
 function nameCell({ username }: WebUserJson) {
@@ -129,12 +125,10 @@ export function WebUsers() {
       {removing !== null && (
         <ConfirmRemove
           title={t('Remove user {n}?', { n: removing.username })}
-          remove={() => call('DELETE /users/{name}', { name: removing.username, keep: kept() })}
+          name={removing.username}
+          remove={() => change('DELETE /users/{name}', { name: removing.username, keep: kept() })}
           onClose={() => setRemoving(null)}
-          onRemoved={(outcome) => {
-            tellUnsaved(outcome);
-            list.reload();
-          }}
+          onRemoved={list.reload}
         >
           {t('Sessions of this user end immediately.')}
         </ConfirmRemove>

@@ -1,8 +1,9 @@
 // Details of one topic: traffic, retained value and subscribers. For a topic filter, only its subscribers.
 import { useEffect, useRef, useState } from 'preact/hooks';
+import type { RetainedJson } from '../../../../admin/api/retained.ts';
 import { call, can } from '../../lib/api.ts';
 import { bytes, count, date } from '../../lib/format.ts';
-import { useData, useReply } from '../../lib/live.ts';
+import { useLoaded, useReply } from '../../lib/live.ts';
 import { SampleSeries } from '../../lib/rates.ts';
 import { hrefOf } from '../../lib/route.ts';
 import type { TopicNode } from '../../lib/topic-tree.ts';
@@ -82,11 +83,18 @@ function TrafficFacts({ node, time }: { readonly node: TopicNode; readonly time:
   );
 }
 
+/** The list says without an error that there is none, but has only short payloads. */
+async function retainedOn(topic: string): Promise<readonly RetainedJson[]> {
+  const { data } = await call('GET /retained', { filter: topic });
+  return data[0]?.cut ? [(await call('GET /retained/{topic}', { topic })).data] : data;
+}
+
 function Value({ topic, onCleared }: { readonly topic: string; readonly onCleared: () => void }) {
   const [asking, setAsking] = useState(false);
-  const loaded = useData('GET /retained/{topic}', { topic }, VALUE_MS);
-  const message = loaded.value;
-  if (message === null) return loaded.error === null ? null : <Empty>{t('No retained message.')}</Empty>;
+  const loaded = useLoaded(() => retainedOn(topic), topic, VALUE_MS);
+  if (loaded.value === null) return <Failed error={loaded.error} />;
+  const [message] = loaded.value;
+  if (message === undefined) return <Empty>{t('No retained message.')}</Empty>;
   return (
     <>
       <Facts
@@ -180,12 +188,11 @@ export function TopicDetail({
         {!wild && can('operator') && (
           <>
             <h3>{t('Last message')}</h3>
-            <LastValue key={topic} topic={topic} held={typeof node?.traffic?.value === 'string'} />
+            <LastValue key={topic} topic={topic} held={node === undefined || typeof node.traffic?.value === 'string'} />
           </>
         )}
         {!wild && <h3>{t('Retained message')}</h3>}
-        {!wild && node?.retained !== true && <Empty>{t('No retained message.')}</Empty>}
-        {node?.retained === true && <Value key={topic} topic={topic} onCleared={onCleared} />}
+        {!wild && <Value key={topic} topic={topic} onCleared={onCleared} />}
         {node !== undefined && node.topicsBelow > 0 && <TrafficFacts node={node} time={time} />}
         {!wild && node?.topicsBelow === 0 && time > 0 && <Empty>{t('No messages published on this topic.')}</Empty>}
         {!wild && recording && can('operator') && <TopicHistory key={topic} topic={topic} />}

@@ -248,7 +248,9 @@ export function TopicsPage() {
         <Panel title={t('Topics')}>
           {published !== null && <Sum published={published} />}
           {root !== null && root.children.size === 0 && (
-            <Empty>{t('No retained messages, subscriptions or publishes.')}</Empty>
+            <Empty>
+              {search === '' ? t('No retained messages, subscriptions or publishes.') : t('No name matches.')}
+            </Empty>
           )}
           <ul class="tree">{root !== null && <Branches among={root.children} view={view} />}</ul>
         </Panel>
