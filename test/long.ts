@@ -48,7 +48,7 @@ export const GATES: readonly string[] = [
   // What users have stored and programmed.
   'test/upgrade/stored.test.ts',
   'test/admin/openapi/openapi.test.ts',
-  'test/e2e/console-{controls,drops,logins,phone,queues,truth,work}.test.ts',
+  'test/e2e/console-{controls,drops,logins,one-way,phone,queues,truth,work}.test.ts',
 ];
 
 /** Floods, fault injection, model checks and browsers. Unless they are gates, only `make test-all` runs them. */
@@ -59,6 +59,7 @@ export const LONG: readonly string[] = [
   'test/docs/tours.test.ts',
   'test/e2e/{batches,proxy-topics,tls-scanner}.test.ts',
   'test/e2e/console{,-admin,-changes,-nginx,-operator,-past,-payloads,-rules,-sites,-sparkplug,-stalls}.test.ts',
+  'test/e2e/console-{setup,shapes}.test.ts',
   'test/e2e/move-in{,-bridge}.test.ts',
   'test/e2e/{rehearsal,standby}.test.ts',
   'test/faults/*.test.ts',
