@@ -112,6 +112,7 @@ describe.skipIf(missing !== null)(`changes in the console${missing === null ? ''
 
     await page.getByRole('button', { name: 'Remove bridge cloud' }).click();
     await page.getByRole('dialog').getByRole('button', { name: 'Remove' }).click();
+    await page.getByRole('button', { name: 'Apply anyway' }).click();
     await page.getByRole('button', { name: 'Remove bridge cloud' }).waitFor({ state: 'detached' });
     expect(gateway.gateway.bridges.get('mqtt', 'cloud')).toBeUndefined();
     expect(opened?.complaints).toEqual([]);
@@ -191,6 +192,7 @@ describe.skipIf(missing !== null)(`changes in the console${missing === null ? ''
     expect(await faults(page)).toEqual([]);
 
     await page.getByLabel('Rule hot on').click();
+    await page.getByRole('button', { name: 'Apply anyway' }).click();
     await page.getByText('Rule hot is off.').waitFor();
     await page.getByRole('button', { name: 'Remove rule hot' }).click();
     await page.getByRole('dialog').getByRole('button', { name: 'Remove' }).click();

@@ -21,6 +21,18 @@ describe.skipIf(missing !== null)(`console users${missing === null ? '' : `: ${m
     return { site, page: (await open(browser, `${site.url}/${place}`)).page };
   }
 
+  test('where the system names no accounts, the page names the first command, and the link logs in', async () => {
+    const platform = Object.getOwnPropertyDescriptor(process, 'platform') ?? {};
+    onTestFinished(() => void Object.defineProperty(process, 'platform', platform));
+    Object.defineProperty(process, 'platform', { value: 'darwin' });
+    const { site, page } = await given('');
+    await page.getByText('tidegate ctl user set admin').waitFor();
+    await picture(page, 'operator-without-login');
+    const { page: linked } = await open(browser, /http:\S+$/.exec(site.printed[0])?.[0] ?? '');
+    await linked.getByRole('link', { name: 'Security' }).waitFor();
+    expect(linked.url()).toBe(`${site.url}/#/overview`);
+  });
+
   test('an admin who is removed on a freshly loaded page cannot log in after a restart', async () => {
     const users = 'http_server { username = boss, password = boss-Pw, users.eve { role = admin, password = eve-Pw } }';
     const { site, page } = await given(users, '#/security');

@@ -196,6 +196,7 @@ describe.skipIf(lacking !== null)(`the console behind nginx${lacking === null ? 
     await toggle.waitFor();
     expect(await note.count()).toBe(0);
     await toggle.click();
+    await page.getByRole('button', { name: 'Apply anyway' }).click();
     await note.waitFor();
     await page.getByRole('button', { name: 'Change bridge up' }).click();
     await page.getByRole('dialog').getByRole('button', { name: 'Save' }).click();

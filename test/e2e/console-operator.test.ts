@@ -230,6 +230,7 @@ describe.skipIf(why !== null)(`operator tasks${why === null ? '' : `: ${why}`}`,
     await expect(device.publishAsync('other', 'x', { qos: 1 })).rejects.toMatchObject({ code: 0x87 });
     const gone = new Promise((resolve) => device.once('close', () => resolve(null)));
     await page.getByRole('switch', { name: 'pump-7 may log in' }).click();
+    await page.getByRole('button', { name: 'Apply anyway' }).click();
     await gone;
 
     // The permission check also works for an offline client, and shows the identity used.

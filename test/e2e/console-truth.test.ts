@@ -98,6 +98,7 @@ describe.skipIf(missing !== null)(`the console${SKIPPED}`, { timeout: 120_000 },
 
   test('brings the refusal of a long form into view, and asks before it saves what check warns of', async () => {
     const { page, get } = await visit('', 'rules', { viewport: { width: 1000, height: 500 } });
+    const question = page.getByRole('alertdialog');
     const form = page.getByRole('dialog');
     await press(page, 'Add a rule');
     await form.getByLabel('From: topic filters').fill('job/#');
@@ -114,14 +115,16 @@ describe.skipIf(missing !== null)(`the console${SKIPPED}`, { timeout: 120_000 },
     await sees(form, 'The key a comes twice.');
     await form.getByLabel('Key 2', { exact: true }).fill('b');
     await press(form, 'Save');
-    await sees(form, '{2} stays as it is');
+    await sees(question, '{2} stays as it is');
+    await press(question, 'Cancel');
     await form.getByLabel('From: topic filters').fill('job/a, job/b');
     await press(form, 'Save');
-    await sees(form, 'this is one filter with a comma in it');
+    await sees(question, 'this is one filter with a comma in it');
+    await press(question, 'Cancel');
     await form.getByLabel('To: topic', { exact: true }).fill('');
     await form.getByLabel('To: NNG bridge').fill('nowhere');
     await form.getByRole('button', { name: 'Save', exact: true }).dblclick();
-    await sees(page.getByRole('alertdialog'), 'no NNG bridge named "nowhere" sends');
+    await sees(question, 'no NNG bridge named "nowhere" sends');
     await picture(page, 'second-thought');
     expect(await get('/rules')).toEqual([]);
     await press(page, 'Apply anyway');

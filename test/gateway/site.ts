@@ -13,6 +13,7 @@ import { tempFolder } from '../harness/folders.ts';
 export class Site {
   readonly folder = tempFolder();
   readonly logged: { id: string; fields?: Fields }[] = [];
+  readonly printed: string[] = [];
   private running: Gateway | null = null;
   private readonly wires = new Set<TestClient>();
   private readonly clock: Clock;
@@ -46,7 +47,8 @@ export class Site {
     const load = (set?: readonly string[], kept?: string, from?: Loaded) =>
       loadConfig({ file: 'site.conf', set, kept, cwd: folder, snapshot: from?.snapshot });
     const log = (_: unknown, id: string, fields?: Fields): void => void this.logged.push({ id, fields });
-    const gateway = new Gateway(load(), { log, clock, load, relog: () => {} });
+    const print = (line: string): void => void this.printed.push(line);
+    const gateway = new Gateway(load(), { log, clock, load, relog: () => {}, print });
     await gateway.start();
     this.running = gateway;
   }
