@@ -15,7 +15,7 @@ import type { AuthConfig, HttpServerConfig, ListenerConfig, MqttConfig, Persiste
 import type { StoreBackup } from '../store/store.ts';
 import type { CertificateFacts, HttpsContext, TlsServerOptions } from '../transport/transport.ts';
 import type { BridgeControl } from './bridge-control.ts';
-import type { ApiProblem, Author, Caution, ChangeResult, Json, JsonObject } from './document.ts';
+import type { ApiProblem, Author, Caution, ChangeResult, Json, JsonObject, Unmet } from './document.ts';
 import type { GatewayInventory } from './inventory.ts';
 import type { PastControl } from './past-control.ts';
 import type { QueueControl } from './queue-control.ts';
@@ -75,7 +75,7 @@ export interface HttpSettings {
   /** Maximum concurrent requests, excluding event streams; further ones wait. 0 = no limit. */
   readonly maxRequests: number;
   readonly authType: 'basic' | 'jwt' | 'no_auth';
-  /** If empty with authType basic, only loopback may be bound, and every caller is admin unless `needsLogin`. */
+  /** If empty with authType basic, only loopback may be bound, and nobody needs a login unless `needsLogin`. */
   readonly users: readonly WebUser[];
   readonly needsLogin?: boolean;
   readonly jwt: JwtSettings | null;
@@ -228,7 +228,9 @@ export interface ExplainQuery {
 }
 /** The result of commands: one response each, in order, with `error` set if it was refused. */
 export type AccountsOutcome =
-  | { readonly ok: true; readonly responses: readonly JsonObject[] }
+  /** `report`: what a dry run has found. */
+  | { readonly ok: true; readonly responses: readonly JsonObject[]; readonly report?: JsonObject }
+  | Unmet
   | { readonly ok: false; readonly why: 'busy' | 'unwritable' | 'invalid'; readonly message: string };
 export interface AccountsCaller {
   readonly user: string;
@@ -247,7 +249,12 @@ export interface AccountsControl {
   /** Default access when no role matches, and the group of anonymous clients. */
   defaults(): JsonObject;
   /** `whole`: if one command is refused, all are rolled back. */
-  run(commands: readonly JsonObject[], by: AccountsCaller, whole: boolean): Promise<AccountsOutcome>;
+  run(
+    commands: readonly JsonObject[],
+    by: AccountsCaller,
+    whole: boolean,
+    caution?: Pick<Caution, 'dryRun' | 'precondition'>,
+  ): Promise<AccountsOutcome>;
   /** The whole file, with its hashes. */
   text(): string;
   replace(text: string, by: AccountsCaller): Promise<AccountsOutcome>;
@@ -307,6 +314,8 @@ export interface ClusterControl {
   isStalled(): boolean;
   /** Whether a successor would find the accounts and kept changes as they are now. Never rejects. */
   settle(): Promise<boolean>;
+  /** A standby finds out whom the owner lets in now. Never rejects. */
+  followOwner(): Promise<void>;
   view(): ClusterView;
   /** Asks the owner to make way; null = for any standby. */
   handOver(to: string | null): Promise<{ readonly successor: string } | { readonly refused: string }>;
@@ -350,6 +359,8 @@ export interface ConsoleOptions {
   httpsContext(tls: TlsServerOptions): Promise<HttpsContext>;
   /** The certificates named in the configuration; absent = not inspected. */
   readonly certificates?: () => readonly CertificateView[];
+  /** Shows a line to the person who has started the gateway. It holds a secret, so it is not for the log. */
+  readonly print?: (line: string) => void;
   /** Folder of the control socket; absent or null = no socket. */
   readonly controlFolder?: string | null;
   /** Calls back for each account change made over MQTT; absent if there can be none. */
@@ -388,4 +399,6 @@ export interface UnsettledKeys {
   readonly not_kept: string[][];
   /** They are taken back unless the trial is confirmed. */
   readonly on_trial: string[][];
+  /** They take effect at the next start. Until then, they have the value `in_force`. */
+  readonly waiting: { readonly key: string[]; readonly in_force: Json }[];
 }

@@ -5,17 +5,16 @@
 
 import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
-import type { Caution, ChangeResult, ConfigControl, JsonObject, UnsettledKeys } from '../admin/admin.ts';
+import type { Caution, ChangeResult, ConfigControl, Json, JsonObject, UnsettledKeys } from '../admin/admin.ts';
 import type { TrialStatus } from '../admin/sites/report.ts';
 import type { Timer } from '../base/clock.ts';
 import type { Cell } from '../base/metrics.ts';
 import { Mutex } from '../base/mutex.ts';
 import type { Config, Loaded } from '../config/config.ts';
-import { KEPT_NAME } from '../config/drop-ins.ts';
 import { same, valueAt } from '../config/keep.ts';
 import { unsetCommand } from '../config/locks.ts';
 import { outlivedWarnings } from '../config/overridden.ts';
-import { ConfigError, formatProblem, type Problem, problemText } from '../config/problem.ts';
+import { ConfigError, formatProblem, KEPT_NAME, type Problem, problemText } from '../config/problem.ts';
 import { type Change, changedKeys, diffConfig } from '../config/reload.ts';
 import type { BlockNode } from '../config/text/node.ts';
 import type { ConfigChanges } from './features/changes/changes.ts';
@@ -38,7 +37,7 @@ export interface RunningConfigParts extends ChangesParts {
 /** How often a part retries a setup that has failed, such as binding a port that was in use. */
 const RETRY_MS = 1000;
 /** The report of a reload counts all clients that it disconnects, but names only this many. */
-const NAMED_CLIENTS = 1000;
+export const NAMED_CLIENTS = 1000;
 
 const OK = {
   name: 'tidegate_config_ok',
@@ -145,7 +144,12 @@ export class RunningConfig implements Editor {
     const { set, edits, afterRestart, effective } = this.revision;
     const unkept = set.size + edits.length === 0 ? [] : changedKeys(afterRestart.tree, effective.tree);
     const [notKept, onTrial] = [unkept, this.changes?.onTrial() ?? []].map((keys) => keys.map(({ path }) => [...path]));
-    return { not_kept: notKept, on_trial: onTrial };
+    const { started } = this;
+    const waiting = (started === effective ? [] : changedKeys(started.tree, effective.tree)).flatMap(
+      ({ path, restart }) =>
+        restart ? { key: [...path], in_force: (valueAt(started.masked, path) ?? null) as Json } : [],
+    );
+    return { not_kept: notKept, on_trial: onTrial, waiting };
   }
 
   /** Rereads the files and applies the differences. Discards edits that were not kept. Never rejects. */
@@ -201,6 +205,7 @@ export class RunningConfig implements Editor {
    */
   read(set: Revision['set'], wanted: Revision['edits'], pendingText = this.revision.pendingText): Revision {
     const beforeEdits = this.parts.load(overridesOf(set), pendingText);
+    refuseNewMistakes(this.revision.beforeEdits, beforeEdits);
     const edits = wanted.filter(({ path }) =>
       same(valueAt(this.revision.beforeEdits.tree, path), valueAt(beforeEdits.tree, path)),
     );
@@ -318,6 +323,14 @@ export class RunningConfig implements Editor {
     this.parts.metrics.cell(RELOADS, { outcome }).value++;
     this.ok.value = outcome === 'applied' ? 1 : 0;
   }
+}
+
+/** What is tolerated in kept changes because it was stored earlier must not be stored now. Throws ConfigError. */
+function refuseNewMistakes(before: Loaded, after: Loaded): void {
+  const mistakesOf = ({ warnings }: Loaded): Problem[] => warnings.filter(({ tolerated }) => tolerated);
+  const known = mistakesOf(before.insteadOf ?? before).map(problemText);
+  const added = mistakesOf(after).filter((one) => !known.includes(problemText(one)));
+  if (added.length > 0) throw new ConfigError(added);
 }
 
 /** Only a reload says which values of the files are overridden: a request that sets a key means to override it. */

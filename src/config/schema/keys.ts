@@ -4,10 +4,11 @@
 
 import { holdsPrivateKey } from '../../base/net/pem.ts';
 import { PHRASES, phrase } from '../../base/text/phrases.ts';
+import { formatDuration, formatSize } from '../../base/text/units.ts';
 import { oddCharacterInValue } from '../../base/text/user-text.ts';
 import { isNull, type ScalarNode } from '../text/node.ts';
 import type { TreeValue } from '../tree.ts';
-import { formatDuration, formatSize, parseDuration, parseSize, RETENTION_UNITS } from '../values.ts';
+import { parseDuration, parseSize, RETENTION_UNITS } from '../values.ts';
 import { type Key, type KeyDoc, kindOf, type Quantity, required } from './key.ts';
 import { literalSubstitution, type TextUse, unreadVariable } from './substitution.ts';
 
@@ -60,9 +61,11 @@ function scalar<T, D>(
       if (node.kind !== 'scalar')
         return sink.problem(node.at, path, phrase('expectedNotKind', { what, kind: kindOf(node) }));
       const unread = secret && !options.variables ? unreadVariable(node, path, sink.hasVariable) : null;
-      if (unread !== null) return sink.problem(node.at, path, unread);
+      if (unread !== null) sink.mistake(node.at, path, unread);
       const value = parse(node);
-      const doubts = [oddText(node.text), literalSubstitution(node, path, options)].filter((doubt) => doubt !== null);
+      const doubts = [oddText(node.text), unread === null ? literalSubstitution(node, path, options) : null].filter(
+        (doubt) => doubt !== null,
+      );
       const refuse = (why: string): undefined => sink.problem(node.at, path, [why, ...doubts].join(': '));
       if (value === undefined) return refuse(expectedInstead(what, node, secret));
       const wrong = check?.(value) ?? null;
