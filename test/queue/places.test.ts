@@ -84,3 +84,22 @@ test.for(STATUSES.flatMap((code) => [[code, 1] as const, [code, 2] as const]))(
       expect([await world.exported(), await world.exported(true)]).toEqual(isBusy ? [[0], []] : [[], [0]]);
     }),
 );
+
+test.for(STATUSES.flatMap((code) => [[code, 1] as const, [code, 2] as const]))(
+  'the waits do not add up if an event draws %i every two minutes, with %i clients',
+  ([code, clients]) =>
+    World.with('webhook', {}, async (world) => {
+      await world.behave({ fault: 'refuses', code, on: 'marked' });
+      const good: number[][] = [];
+      for (let minute = 0; minute < 60; minute++) {
+        if (minute % 2 === 0) world.publish('job/a/0', true);
+        const first = world.topics.length;
+        for (let client = 0; client < clients; client++) world.publish(`job/a/${client}`);
+        good.push([...world.topics.keys()].slice(first));
+        await world.run(MINUTE_MS);
+      }
+      const due = good.slice(0, 45).flat();
+      const taken = world.far.taken.filter((one) => due.includes(one));
+      expect(byClient(world, taken)).toEqual(byClient(world, due));
+    }),
+);

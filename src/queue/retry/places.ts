@@ -4,11 +4,15 @@
 // But one message may draw that answer for ever, and would block its key. So after ten minutes, the places of a key
 // *lapse*, and its next message is tried. If that one gets the answer too, the receiver is at fault, and the time
 // begins again. If a message passes instead, those with a lapsed place are *set aside*, and have none from then on.
+// The messages that have waited behind them count their ten minutes from their arrival. Otherwise the waits would add
+// up, and a key with such a message every few minutes would never catch up.
 import type { Clock } from '../../base/clock.ts';
+import { BoundedCache } from '../../base/collections/bounded.ts';
 import type { Delivery } from '../delivery.ts';
 import { insertSorted, precedes, type QueuePosition, removeFrom } from '../sorted.ts';
 
 const KEPT_MS = 600_000;
+const MAX_KEYS = 10_000;
 
 interface KeyPlaces {
   /** In the order of the queue. */
@@ -19,6 +23,8 @@ interface KeyPlaces {
 export class Places {
   private readonly clock: Clock;
   private readonly byKey = new Map<string, KeyPlaces>();
+  /** By key: when one of its messages was last set aside, by the steady clock. */
+  private readonly setAsideAt = new BoundedCache<string, number>(MAX_KEYS);
 
   constructor(clock: Clock) {
     this.clock = clock;
@@ -44,8 +50,11 @@ export class Places {
    */
   refused(delivery: Delivery, isAlone: boolean): void {
     if (isAlone && this.hasLapsed(delivery)) this.setAside(delivery);
-    if (delivery.place === 'none' || delivery.place === 'reserved')
-      this.add(delivery, 'refused').lapsesMs = this.clock.mono() + KEPT_MS;
+    if (delivery.place !== 'none' && delivery.place !== 'reserved') return;
+    const { queuedAt } = delivery.entry;
+    const places = this.add(delivery, 'refused');
+    const hasWaited = places.deliveries[0] === delivery && queuedAt <= (this.setAsideAt.get(delivery.key ?? '') ?? -1);
+    places.lapsesMs = this.clock.mono() + KEPT_MS - (hasWaited ? this.clock.steady() - queuedAt : 0);
   }
 
   /** The receiver has taken this message. */
@@ -81,5 +90,6 @@ export class Places {
   private setAside(delivery: Delivery): void {
     this.remove(delivery);
     delivery.place = 'set aside';
+    this.setAsideAt.set(delivery.key ?? '', this.clock.steady());
   }
 }
