@@ -83,8 +83,11 @@ export class QueueCapacity implements RoomFigures {
     this.heldThen = heldBytes(this);
   }
 
-  /** Lists the queue in spare.ts if, with `size` more, it has room that it may have to give back. */
-  noteHolding(size: number): void {
+  /**
+   * Lists the queue in spare.ts if, with `size` more, it has room that it may have to give back. The size must not be
+   * 0, since any number of such messages would fit.
+   */
+  noteHolding(size = 1): void {
     const { queue } = this;
     if (queue.store !== null && (queue.setup.dead === true || this.outgrows(size))) queue.parts.spare.add(queue);
   }
@@ -197,6 +200,11 @@ export class QueueCapacity implements RoomFigures {
 
   get namedBytes(): number {
     return this.queue.parts.stored.named.bytes;
+  }
+
+  get bridgeSpareBytes(): number {
+    const { setup, parts } = this.queue;
+    return setup.sum === parts.stored.sessions ? parts.spare.bridgeBytes : 0;
   }
 
   get memory(): SpareMemory {

@@ -53,7 +53,7 @@ export class MessageQueue extends QueueContents implements SessionQueue {
     this.carry.offered += cursor.count;
     this.entered(cursor.count, cursor.bytes);
     this.capacity.noteGrowth(false);
-    this.capacity.noteHolding(0);
+    this.capacity.noteHolding();
     if (this.capacity.isOversized(cursor.bytes)) this.lane(priority).load();
     this.watch();
   }
@@ -65,7 +65,7 @@ export class MessageQueue extends QueueContents implements SessionQueue {
   set limits(limits: QueueLimits) {
     this.capacity.limits = limits;
     this.capacity.evictTo = -1;
-    if (limits.assured !== undefined) this.capacity.noteHolding(0);
+    if (limits.assured !== undefined) this.capacity.noteHolding();
     if (limits.maxAgeMs > 0 && this.length > 0) this.watch();
     this.capacity.unblock(0);
   }
@@ -110,6 +110,10 @@ export class MessageQueue extends QueueContents implements SessionQueue {
 
   isFull(size: number): boolean {
     return this.capacity.isFull(size);
+  }
+
+  isFullFor(message: Message): boolean {
+    return this.isFull(this.sizeOf(message));
   }
 
   // ---- in

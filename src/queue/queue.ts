@@ -15,7 +15,7 @@
 import type { Hold, Message, Publication } from '../mqtt/message.ts';
 import type { Qos } from '../mqtt/packet.ts';
 import { READY_MADE as OLD_SPOOL } from '../mqtt/queued.ts';
-import type { Envelope, QueueCursor, QueuedState, StoredMessage } from '../store/store.ts';
+import type { Envelope, QueueCursor, QueuedState, StateTables, StoredMessage } from '../store/store.ts';
 import type { QueuePosition } from './sorted.ts';
 
 export type { Envelope, QueuedState };
@@ -267,6 +267,8 @@ export interface Queue {
   readonly oldestAt: number;
   /** Bytes that can be added before a limit or its share of the store is reached; Infinity if there is none. */
   readonly roomBytes: number;
+  /** Whether this message would make it overflow. */
+  isFullFor(message: Message): boolean;
   /** The limit that leaves no room for a message of average size; null if there is room. */
   readonly fullBy: QueueBound | null;
   /** `limits.atShare`, unless `limits.isPooled` applies now, or the queue is beyond its assured room. */
@@ -407,6 +409,9 @@ export interface QueueSet {
   find(name: string): Queue | null;
   /** All queues, including stored ones that nobody has opened, whose `user` is null. */
   all(): Queue[];
+  readonly tables: StateTables;
+  /** The name of a state table for the user of this queue. It is cleared when the queue is removed. */
+  tableOf(name: string): string;
   /** Those that hold spare room in the store, the largest first. */
   spareHolders(): SpareHolder[];
   /** Has spare room given back for the queues that need it. Call it while the store is full, since none grows then. */

@@ -82,6 +82,14 @@ export class QueueRegistry implements QueueSet, QueueAccount {
     return this.options.store !== null;
   }
 
+  get tables(): StateTables {
+    return this.options.tables;
+  }
+
+  tableOf(name: string): string {
+    return `queue-user:${name}`;
+  }
+
   get absentRoom(): AbsentRoom {
     return absentRoomOf(this.options.store, this.parts.spareMemory);
   }
@@ -136,6 +144,7 @@ export class QueueRegistry implements QueueSet, QueueAccount {
     const queue = this.named.get(name);
     this.named.delete(name);
     queue?.prioritize({ list: [], rulesOf: () => [] });
+    this.tables.clear(this.tableOf(name));
     queue?.delete('stopped');
     queue?.deadLetters?.delete('stopped');
   }

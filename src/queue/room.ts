@@ -91,6 +91,8 @@ export interface RoomFigures {
   readonly sessionBytes: number;
   readonly absentSessionBytes: number;
   readonly namedBytes: number;
+  /** For a session: the size of the bridges' queues that live on spare room. Otherwise 0. */
+  readonly bridgeSpareBytes: number;
   /** heldBytes() when the receiver last acknowledged a message; null if the queue has not grown since. */
   readonly heldWhenAcknowledged: number | null;
   readonly memory: SpareMemory;
@@ -184,7 +186,10 @@ function leftInStore(queue: RoomFigures, store: StoreFigures): number {
   const quarter = quarterOf(store);
   // Each may hold as much as is still left of this, so the larger ones stop first and leave room for a newcomer.
   const left = quarter + Math.min(MARGIN_BYTES, quarter) - Math.max(0, onDisk(queue, queue.absentSessionBytes));
-  const whileAway = Math.max(quarter - (store.usedBytes ?? 0), Math.min(KEPT_BYTES, left) - queue.laneBytes);
+  // What a push or pair stores does not count against sessions, except for the messages that they may have too.
+  const { usedBytes = 0 } = store;
+  const filledBytes = Math.max(usedBytes - queue.bridgeSpareBytes, Math.min(usedBytes, queue.sessionBytes));
+  const whileAway = Math.max(quarter - filledBytes, Math.min(KEPT_BYTES, left) - queue.laneBytes);
   if (!queue.online) return whileAway;
   const { heldWhenAcknowledged } = queue;
   return Math.max(whileAway, quarter - (heldWhenAcknowledged === null ? 0 : heldBytes(queue) - heldWhenAcknowledged));

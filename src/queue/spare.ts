@@ -97,6 +97,14 @@ export class SpareRoom {
       .sort((a, b) => b.bytes - a.bytes);
   }
 
+  /** The size of the stored queues of bridges that live on spare room. */
+  get bridgeBytes(): number {
+    let bytes = 0;
+    for (const { store, capacity, depthBytes, backlogBytes } of this.named())
+      if (store !== null && capacity.limits.assured !== undefined) bytes += depthBytes - backlogBytes;
+    return bytes;
+  }
+
   /** The room that is being given back for this queue, or would be if it grew. */
   bytesFor(queue: QueueContents): number {
     if (this.holders.size === 0 || this.lackOf(queue) <= 0) return 0;

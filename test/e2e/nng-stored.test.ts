@@ -84,17 +84,21 @@ test.for(['push', 'pair'] as const)('nothing is stored for the worker of a %s th
   expect(metrics.value('tidegate_store_events_total')).toBe(events);
 });
 
-test('beyond its spare room it drops the oldest messages, and makes no device wait', async () => {
+test('beyond its spare room it drops pictures and no alarms, and makes no device wait', async () => {
   const site = await started(confOf('push', 'persistence.max_size = 24MB'));
   const { bound, metrics } = site.gateway;
-  const sent = numbers(3000);
-  await publishAll(
-    bound[0].port,
-    'in/a',
-    sent.map((text) => text.padEnd(10_000)),
-  );
+  const alarms = numbers(15).map((number) => `alarm ${number}`);
+  const pictures = numbers(150);
+  for (const [i, alarm] of alarms.entries()) {
+    await publishAll(bound[0].port, 'in/alarm', [alarm]);
+    const padded = pictures.slice(10 * i, 10 * i + 10).map((text) => text.padEnd(200_000));
+    await publishAll(bound[0].port, 'in/camera', padded);
+  }
   const got = await worker('push', site.folder);
-  await until(() => got.includes('2999'));
-  expect(got.length).toBeGreaterThan(400);
-  expect([got.slice(-400), got.length + metrics.drops.count('evicted')]).toEqual([sent.slice(-400), 3000]);
+  await until(() => got.includes('149'));
+  const gotPictures = got.filter((text) => !alarms.includes(text));
+  expect(got.filter((text) => alarms.includes(text))).toEqual(alarms);
+  expect(gotPictures).toEqual(pictures.filter((text) => got.includes(text)));
+  expect([gotPictures.slice(0, 25), gotPictures.slice(-15)]).toEqual([pictures.slice(0, 25), pictures.slice(-15)]);
+  expect([gotPictures.length < 150, gotPictures.length + metrics.drops.count('overflow')]).toEqual([true, 150]);
 });

@@ -17,6 +17,7 @@ const UNWRITTEN: QueueLimits = limitsOf(null, {
   atShare: 'refuse',
   isPooled: true,
 });
+const STORING: Partial<QueueLimits> = { assured: { count: Number.POSITIVE_INFINITY, bytes: 4 * MB } };
 
 /** @param storeBytes 0 = no store */
 function rig(storeBytes: number, budget = 256 * MB) {
@@ -103,8 +104,11 @@ const ROWS: Record<string, (it: Rig) => [string, string]> = {
     const sessions = Array.from({ length: 30 }, () => it.session());
     return filled(it, sessions);
   },
-  'a `push` or `pair` whose peer is away': (it) =>
-    filled(it, [it.named('nng:push:p', { assured: { count: Number.POSITIVE_INFINITY, bytes: 4 * MB } })]),
+  // It is the bridge that turns to the backlog: see test/e2e/nng-stored.test.ts.
+  'a `push` or `pair` whose peer is away': (it) => [
+    filled(it, [it.named('nng:push:p', STORING)])[0],
+    'uses its backlog',
+  ],
   'a session whose two limits are 0': (it) => filled(it, [it.session(false, limitsOf(null, { atShare: 'refuse' }))]),
   'a connected session in memory': (it) => filled(it, [it.session(true)]),
   'an absent session in memory'(it) {
@@ -128,6 +132,11 @@ describe('in a store of 1 GB', () => {
     while (queue.bytes < 32 * MB) append(queue);
     disk.isFull = true;
     expect([queue.fullBy, append(queue)]).toEqual([null, 'refused']);
+  });
+
+  test('an absent session keeps its quarter beside a push whose peer is away', () => {
+    const it = rig(1024 * MB);
+    expect([filled(it, [it.named('nng:push:p', STORING)])[0], it.fill([it.session()])]).toEqual(['256', 256]);
   });
 
   test('an absent session keeps 16 MB beside a long outage, or beside a subscriber that is far behind', () => {

@@ -20,22 +20,29 @@ const UNWRITTEN = limitsOf(null, {
   isPooled: true,
 });
 
-async function setUp(budget = 4 * MB) {
-  const [clock, path] = [new FakeClock(), storePath()];
+async function setUp(budget = 4 * MB, path = storePath()) {
+  const clock = new FakeClock();
   const { journal } = testJournal(path, { maxSize: 16 * MB, clock: storeClock(clock) });
   const { queues } = testQueues({ clock, store: journal, budget });
-  await journal.load();
-  onTestFinished(async () => {
+  const restored = await journal.load();
+  const stop = async (): Promise<void> => {
     queues.stop();
     await journal.close();
+  };
+  onTestFinished(async () => {
+    await stop();
     rmSync(dirname(dirname(path)), { recursive: true, force: true });
   });
   let serial = 0;
   return {
     queues,
+    path,
+    stop,
     session(clientId: string, online = false, limits = UNWRITTEN): Queue {
       journal.sessionPut({ clientId, username: null, expiresAt: 0, expiryInterval: 60, version: 5 });
       const queue = queues.forSession(clientId, true, { bookMemory() {}, count() {} }, limits);
+      const cursor = restored.sessions.find(({ session }) => session.clientId === clientId)?.queue;
+      if (cursor != null) queue.restore(0, cursor);
       queue.online = online;
       return queue;
     },
@@ -81,6 +88,17 @@ test.for([
   await publish(OUTAGE - 5000, { up: [claimant] });
   expect([claimant.length, abandoned.length < 3500]).toEqual([OUTAGE, true]);
   expect(await numbersIn(abandoned)).toEqual(range(3501 - abandoned.length, 3500));
+});
+
+test('a session that has got nothing since a restart gives its room back too', async () => {
+  const before = await setUp();
+  await before.publish(3500, { other: [before.session('a')] });
+  await before.stop();
+  const { session, bridge, publish } = await setUp(4 * MB, before.path);
+  const [abandoned, uplink] = [session('a'), bridge('mqtt:up', 'up')];
+  expect(abandoned.length).toBe(3500);
+  await publish(OUTAGE, { up: [uplink] });
+  expect([uplink.length, abandoned.length < 3500]).toEqual([OUTAGE, true]);
 });
 
 test('a session keeps 1,024 messages however long the outage is', async () => {

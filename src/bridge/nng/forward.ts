@@ -24,6 +24,7 @@ import { Stamper, stampOf, withoutStamp } from '../mqtt/stamps.ts';
 import { DelimiterCheck } from './delimiter.ts';
 import type { BridgeParts, SpLink } from './link.ts';
 import { labelOf, Outgoing } from './outgoing.ts';
+import { OwedValues } from './owed.ts';
 import { type OfferedMessage, whySkipped } from './selection.ts';
 import { StormWatch } from './storm.ts';
 
@@ -38,7 +39,9 @@ type NotedRule = ForwardOptions & { readonly note?: readonly unknown[]; readonly
 export interface Forwarding extends Pick<QueueUser, 'promoted'> {
   readonly options: NngBridgeOptions;
   readonly link: Pick<SpLink, 'mistake'>;
-  readonly queue: Pick<Queue, 'prioritize'>;
+  readonly queue: Pick<Queue, 'name' | 'prioritize'>;
+  /** Whether any message waits while no peer is connected. */
+  readonly keepsForAbsentPeer: boolean;
   /** As in LocalReceiver. */
   readonly stores: boolean;
   readonly accepting: boolean;
@@ -74,8 +77,17 @@ export class ForwardRule implements LocalReceiver, PriorityRule {
   private readonly stamper: Stamper | null;
   /** Whether its entries keep the time of their message, for the frame or for the result. */
   private readonly isTimed: boolean;
+  private readonly owed: OwedValues;
 
-  constructor(index: number, options: NotedRule, out: Forwarding, parts: BridgeParts, counters: RuleCounters) {
+  constructor(
+    index: number,
+    options: NotedRule,
+    out: Forwarding,
+    parts: BridgeParts,
+    counters: RuleCounters,
+    owed: OwedValues,
+  ) {
+    this.owed = owed;
     this.index = index;
     this.options = options;
     this.out = out;
@@ -134,7 +146,8 @@ export class ForwardRule implements LocalReceiver, PriorityRule {
       if (skipped === 'loop') this.drop('loop', publication);
       return;
     }
-    if (isFetchedAgain(publication) && this.out.keeps(this, publication)) {
+    const wasOwed = this.owed.settle(this, publication.topic);
+    if (!wasOwed && isFetchedAgain(publication) && this.out.keeps(this, publication)) {
       publication.trail?.note('not sent again: the bridge has only fetched the same retained value');
       return;
     }
@@ -195,6 +208,7 @@ export class ForwardRules {
   private readonly out: Forwarding;
   private readonly parts: BridgeParts;
   private readonly warn: Log;
+  private readonly owed: OwedValues;
   private readonly counters = new Map<number, RuleCounters>();
   private client: LocalClient | null = null;
   private subscriptions: LocalSubscription[] = [];
@@ -202,6 +216,7 @@ export class ForwardRules {
   constructor(out: Forwarding, parts: BridgeParts) {
     this.out = out;
     this.parts = parts;
+    this.owed = new OwedValues(out.queue.name, parts);
     this.warn = limitLog(parts.log, () => parts.clock.mono(), WARN_EVERY_MS);
   }
 
@@ -210,6 +225,7 @@ export class ForwardRules {
     this.unsubscribe();
     this.client = client;
     this.list = rules.flatMap((options, index) => (options.enable ? [this.make(index, options)] : []));
+    this.owed.update(this.out.keepsForAbsentPeer ? this.list : []);
     this.out.queue.prioritize({
       list: this.list,
       rulesOf: (topic, envelope) => this.rulesOf(topic, envelope),
@@ -231,7 +247,8 @@ export class ForwardRules {
 
   /** @param index its position in the configuration; -1 for none */
   make(index: number, options: NotedRule): ForwardRule {
-    return new ForwardRule(index, options, this.out, this.parts, this.countersOf(index < 0 ? NO_RULE : index));
+    const counters = this.countersOf(index < 0 ? NO_RULE : index);
+    return new ForwardRule(index, options, this.out, this.parts, counters, this.owed);
   }
 
   countersOf(tag: number): RuleCounters {

@@ -338,12 +338,21 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
   }
 
   /** What it does with this message, as the store is now. */
-  private keepingFor({ promised, unrepeatable }: Publication): BridgeKeeping {
+  private keepingFor(from: Publication): BridgeKeeping {
     const { queue, keeping } = this;
-    // While the disk fails, a stored message would be acknowledged only when a peer has it.
-    if (this.mayStore) return queue.accepting && !queue.diskFails ? 'storing' : keeping;
-    const mayWait = !promised && !unrepeatable;
+    if (this.mayStore) return from.qos > 0 && this.hasRoomFor(from) ? 'storing' : keeping;
+    const mayWait = !from.promised && !from.unrepeatable;
     return this.hasSpool && queue.limits.overflow === 'block' && mayWait && !queue.accepting ? 'full spool' : keeping;
+  }
+
+  /**
+   * Whether a bridge without a spool can store this message. If not, the backlog takes it, which drops a flood first.
+   * The queue would drop its oldest messages instead, and so alarms with the pictures.
+   */
+  private hasRoomFor(from: Publication): boolean {
+    const { queue } = this;
+    // While the disk fails, a stored message would be acknowledged only when a peer has it.
+    return queue.accepting && !queue.diskFails && !queue.isFullFor(from.message());
   }
 
   private isPerishable(from: Publication): boolean {

@@ -60,6 +60,7 @@ const CONFLATED_ONLY: Shedding = { maxBytes: 0, dropsNewest: false, reason: 'ove
 export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarget, Flushable {
   options: ReqBridgeOptions;
   dirty = false;
+  readonly keepsForAbsentPeer = true;
   private readonly parts: BridgeParts;
   readonly link: SpLink;
   private readonly warn: Log;

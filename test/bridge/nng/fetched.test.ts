@@ -39,3 +39,24 @@ test.for([4, 5])('with protocol version %i, only a new value or a new publish is
   await untilCount(fetched, 1);
   expect(jobs()).toEqual([3, 3]);
 });
+
+test('a rule that is added later gets a value that was retained here before, once', async () => {
+  const [centre, box] = [new Site(), new Site()];
+  onTestFinished(() => box.remove().then(() => centre.remove()));
+  await centre.start(`${LISTENER}, persistence.enable = false`);
+  const operator = centre.wire();
+  await operator.connect('operator');
+  await operator.publish('cmd/valve', 'open', true);
+  const jobsWith = async (receivers: readonly string[]): Promise<number[]> => {
+    await box.start(`${LISTENER}, persistence.path = "{dir}/t.db", ${PLAIN}, ${receivers.join('\n')}
+      bridges.mqtt.down { server = "mqtt-tcp://127.0.0.1:${centre.gateway.bound[0].port}"
+        clean_start = true, subscription = [{ remote_topic = "cmd/#", qos = 1 }] }`);
+    await untilCount(() => box.gateway.bridges.get('pub', 'all')?.rules[0].matched, 1);
+    return Object.keys(RECEIVERS).map((name) => box.gateway.broker.queues.find(name)?.depth ?? 0);
+  };
+  const both = Object.values(RECEIVERS);
+  expect(await jobsWith([])).toEqual([0, 0]);
+  expect(await jobsWith(both.slice(0, 1))).toEqual([1, 0]);
+  expect(await jobsWith(both)).toEqual([1, 1]);
+  expect(await jobsWith(both)).toEqual([1, 1]);
+});
