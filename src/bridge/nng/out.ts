@@ -24,6 +24,7 @@ import type { ForwardOptions, RuleView, SendingBridgeOptions, Waiting } from '..
 import type { DropReason } from '../counters.ts';
 import { CatchUp } from './catch-up.ts';
 import { describe, type Forwarding, type ForwardRule, ForwardRules } from './forward.ts';
+import { PeerLag } from './lag.ts';
 import { type BridgeParts, type PeerWatcher, queueName, type SpLink } from './link.ts';
 import { type FrameBytes, QueuedFrames } from './outgoing.ts';
 import { RetainedSender } from './retained.ts';
@@ -62,6 +63,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
   private readonly transients = new Transients();
   private readonly retained: RetainedSender;
   private readonly catchUp: CatchUp;
+  private readonly lag: PeerLag;
   private client: LocalClient | null = null;
   private socket: DriverSocket | null = null;
   /** What the configuration says to do with a message that cannot leave at once. */
@@ -88,6 +90,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     this.warn = limitLog(parts.log, () => parts.clock.mono(), WARN_EVERY_MS);
     this.queue = parts.queues.open(queueName(options), queueLimits(options, 0, false));
     this.catchUp = new CatchUp(this.queue, parts.clock);
+    this.lag = new PeerLag(parts.clock);
     this.retained = new RetainedSender(parts, `nng:${options.name}`, () => this.sender.startReplay(false));
     this.sender = new FrameSender(this.queue, link, parts, {
       frameOf: (entry) => this.frameOf(entry),
@@ -350,7 +353,9 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
    * The queue would drop its oldest messages instead, and so alarms with the pictures.
    */
   private hasRoomFor(from: Publication): boolean {
-    const { queue } = this;
+    const { queue, link, options } = this;
+    const payloadBytes = from.payloadEnd - from.payloadStart;
+    if (this.lag.sheds(payloadBytes, link.away ? 0 : queue.bytes, options.sendBuffer)) return false;
     // While the disk fails, a stored message would be acknowledged only when a peer has it.
     return queue.accepting && !queue.diskFails && !queue.isFullFor(from.message());
   }
