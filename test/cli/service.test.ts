@@ -201,11 +201,11 @@ describe.skipIf(process.getuid?.() !== 0)('for the service (needs root)', () => 
     expect([access(join(etc, 'passwd')), await failures()]).toEqual([[0, 0o600], []]);
   });
 
-  test('doctor fails and check warns if only root can read a file, until the advice is followed', async () => {
+  test('doctor and check fail if only root can read a file, until the advice is followed', async () => {
     setConf(`auth.password_file = "${privateFile(join(top, 'passwd'))}"`);
     const found = await failures();
     expect(found).toMatchObject([{ text: expect.stringMatching(/^auth.password_file: .* as user nobody/) }]);
-    expect(await run('check', '-c', conf)).toMatchObject({ code: 0, err: expect.stringContaining('as user nobody') });
+    expect(await run('check', '-c', conf)).toMatchObject({ code: 78, err: expect.stringContaining('as user nobody') });
     setConf(`auth.password_file = "${top}/passwd"`, join(top, 'other.conf'));
     expect(await failures(join(top, 'other.conf'))).toEqual([]);
     execFileSync('sh', ['-c', found[0].advice?.split('`')[1] ?? '']);

@@ -58,7 +58,8 @@ it.each([
   expect(Object.keys(manifest.optionalDependencies)).toContain(name);
   writeFileSync(path.join(folder, 'needs.conf'), `listeners.tcp.bind = "127.0.0.1:0"\n${setting}\n`);
   const { status, err } = run('check', '-c', 'needs.conf');
-  expect(status).toBe(0);
+  // Without its engine the gateway cannot start, while a bridge only stays in error.
+  expect(status).toBe(setting.includes('aedes') ? 78 : 0);
   expect(err).toMatch(new RegExp(`needs.conf:2:.* needs the npm package ${name}, which cannot be loaded`));
 });
 
