@@ -19,7 +19,7 @@ function attached(clock: FakeClock, kept: string[] | null) {
   return {
     values,
     isAwaited,
-    serve: (filter: string, topic: string) => values.taken(on(topic), by(filter), 'fetched'),
+    serve: (filter: string, topic: string) => values.taken(on(topic), by(filter), 'fetched', null),
   };
 }
 

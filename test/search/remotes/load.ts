@@ -23,13 +23,14 @@ export function drawLoadStory(seed: number): LoadStory {
   const rule = `{ remote_topic = "down/#", qos = ${random.pick([0, 1, 1, 1, 2])} }`;
   const keys = [
     random.pick(['', 'clientid = box', 'clientid = box', 'clientid = box', 'clientid = box, clean_start = false']),
-    `forwards = [{ local_topic = "up/#", stored = ${random.below(2) === 0} }]`,
+    `forwards = [{ local_topic = "up/#", stored = ${random.below(2) === 0} }, { local_topic = "down/own" }]`,
     random.below(5) === 0 ? '' : `subscription = [${rule}]`,
   ];
   const up: Omit<Sent, 'payload'>[] = [
     { topic: 'up/alarm', qos: 2 },
     { topic: 'up/state', qos: 1, retain: true },
     { topic: 'up/quick', qos: 0 },
+    { topic: 'down/own', qos: 1, retain: true },
     ...some([
       { topic: 'up/typed', qos: 1, unit: 'K' },
       { topic: 'up/quick', qos: 0, unit: 'V' },
@@ -48,7 +49,7 @@ export function drawLoadStory(seed: number): LoadStory {
     ]),
   ];
   // Each kind comes once before the load, since the first denial or incoming property may go unnoticed under it.
-  const kinds = [...up, ...down].map((kind) => ({ isLocal: kind.topic.startsWith('up'), kind }));
+  const kinds = [...up, ...down].map((kind) => ({ isLocal: up.includes(kind), kind }));
   const events = new Map(
     kinds.map(({ isLocal, kind }, i) => [-50 + i, { isLocal, message: { ...kind, payload: 'first' } }]),
   );

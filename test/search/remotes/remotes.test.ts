@@ -78,15 +78,32 @@ describe('load changes only the speed', () => {
       expect(box.gateway.broker.queues?.find('mqtt:up')?.deadLetters?.length).toBe(2);
     }));
 
-  test.each([{ unit: 'K' }, { qos: 0 }] as const)('the store remembers an incoming message with %j', (more) =>
+  test('a message of QoS 0 keeps the bridge from reconnecting for ten minutes', () =>
     started(MOSQUITTO, `${UP}, ${DOWN}`, async (box) => {
-      box.remote.publish({ topic: 'down/a', payload: 'x', qos: 1, ...more });
+      box.remote.publish({ topic: 'down/a', payload: 'x', qos: 0 });
+      await stream(box, 6);
+      expect(versions(box)).toEqual([5]);
+      await box.until(() => box.isIdle, 30_000);
+      box.clock.jump(600_000);
+      await stream(box, 8);
+      expect(versions(box)).toEqual([5, 4]);
+    }));
+
+  test('in one tree both ways, a fast drain brings back none of the older values', () =>
+    started(MOSQUITTO, BOTH, async (box) => {
+      for (let n = 0; n < 8000; n++) box.publish({ topic: `down/${n % 2}`, payload: String(n), qos: 1, retain: true });
+      await box.until(() => box.isIdle, 30_000);
+      expect([versions(box), box.got, box.values.box]).toEqual([[5, 4], [], ['down/0 7998', 'down/1 7999']]);
+    }));
+
+  test('the store remembers an incoming property', () =>
+    started(MOSQUITTO, `${UP}, ${DOWN}`, async (box) => {
+      box.remote.publish({ topic: 'down/a', payload: 'x', qos: 1, unit: 'K' });
       await box.run(500);
       await box.restart();
       await stream(box, 6);
       expect(versions(box)).toEqual([5, 5]);
-    }),
-  );
+    }));
 
   test('a stop in a fast drain sends what waits in memory for MQTT 5', () =>
     started(
@@ -233,6 +250,20 @@ describe.each(MAKES)('retained values at %s', (_, make) => {
       expect(box.remote.counts.subscribe).toBeLessThan(20);
     }));
 
+  test("asking again repeats neither the box's own values nor another topic's first one", () =>
+    started(make, BOTH, async (box) => {
+      await outage(box, () => box.remote.publish(value('auto')), true);
+      box.remote.publish(value('once', 'down/feed'));
+      for (let n = 0; n < 100; n++) {
+        if (n % 25 === 10) box.remote.publish({ ...value('reboot'), retain: false });
+        box.publish(value(String(n), 'down/count'));
+        await box.run(100);
+      }
+      await box.run(5000);
+      expect(payloads(box.got)).toEqual(['auto', 'once', ...Array(4).fill('reboot')]);
+      expect(box.values.box).toEqual(['down/count 99', 'down/feed once', 'down/pump auto']);
+    }));
+
   describe.each([false, true])('in one tree both ways (the session ends: %s)', (endsSession) => {
     test.each([
       ['the centre changes a value', (box: Box) => box.remote.publish(value('25')), '25'],
@@ -253,10 +284,14 @@ describe.each(MAKES)('retained values at %s', (_, make) => {
     started(make, BOTH, async (box) => {
       const { remote } = box;
       await outage(box, () => ['a', 'b'].map((name) => remote.publish(value('1', `down/${name}`))), true);
-      await outage(box, () => remote.retained.clear(), true);
-      expect(box.values.centre).toEqual(['down/a 1', 'down/b 1']);
+      const restarts = (): void => {
+        remote.retained.clear();
+        remote.publish(value('1', 'down/quick'));
+      };
+      await outage(box, restarts, true);
+      expect(box.values.centre).toEqual(['down/a 1', 'down/b 1', 'down/quick 1']);
       await outage(box, () => remote.publish(value('', 'down/a')), true);
-      expect(box.values.centre).toEqual(['down/b 1']);
+      expect(box.values.centre).toEqual(['down/b 1', 'down/quick 1']);
     }));
 });
 

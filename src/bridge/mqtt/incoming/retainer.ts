@@ -84,7 +84,7 @@ export class Retainer {
     if (outcome.kind !== 'accepted') return outcome;
     if (kind === 'known')
       this.refetches.answered(from.topic.length + from.payload().length, !this.values.hasValue(from.topic));
-    this.values.taken(from, route, kind);
+    this.values.taken(from, route, kind, held);
     return isQuiet ? null : outcome;
   }
 
@@ -102,7 +102,7 @@ export class Retainer {
 
   /**
    * A message has come without RETAIN, which the remote may have stripped. If the remote may also keep the flag, a
-   * topic without a value is left alone: its first live value could not be told from an answer.
+   * topic without a value causes no question: its first live value could not be told from an answer.
    */
   private doubt(
     client: LocalClient,
@@ -114,6 +114,7 @@ export class Retainer {
     const held = client.retainedAt?.(topic) ?? null;
     const hasValue = held !== null || this.values.hasValue(from.topic);
     if (hasValue) this.values.doubted(from, topic, held);
+    if (hasValue || !isStripped) this.values.seen(from);
     if (hasValue || isStripped) this.refetches.want(asked.remoteTopic ?? from.topic, hasValue);
   }
 }

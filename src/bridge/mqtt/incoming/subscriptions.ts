@@ -31,8 +31,10 @@ import { Transparent } from './transparent.ts';
 import type { FetchCause, RemoteValues } from './values.ts';
 
 const MIRRORED: RetainOptions = { retain: null, retainAsPublished: true, retainHandling: 0 };
-/** The rows that say what the bridge has received. It would lose the first in a fast drain, and miss the second. */
-const RECEIVES = { properties: 'receives properties', qos0: 'receives QoS 0' } as const;
+/** The row that says that the bridge has received properties, which it would lose in a fast drain. */
+const RECEIVES_PROPERTIES = 'receives properties';
+/** For this long after a message of QoS 0, the bridge expects the next, which no session would keep. */
+const QOS0_MS = 600_000;
 
 /** The other direction. */
 interface Outgoing extends ReturnPath {
@@ -79,6 +81,7 @@ export class Subscriptions implements LocalSide, ReturnPath {
   private readonly echoes: Echoes;
   /** Those of the latest connection. */
   private terms = NO_TERMS;
+  private qos0Ms = Number.NEGATIVE_INFINITY;
   private client: LocalClient | null = null;
   private readonly retainer: Retainer;
   private readonly notes: RemoteNotes;
@@ -124,13 +127,13 @@ export class Subscriptions implements LocalSide, ReturnPath {
   }
 
   get receivesProperties(): boolean {
-    return this.wanted.size > 0 && this.notes.get(RECEIVES.properties) !== undefined;
+    return this.wanted.size > 0 && this.notes.get(RECEIVES_PROPERTIES) !== undefined;
   }
 
   /** Whether a message could be missed between two connections, because the remote would not keep it. */
   get missesCommands(): boolean {
     if (this.wanted.size === 0) return false;
-    if (!this.terms.keepsSession || this.notes.get(RECEIVES.qos0) !== undefined) return true;
+    if (!this.terms.keepsSession || this.parts.clock.mono() - this.qos0Ms < QOS0_MS) return true;
     for (const [{ qos }] of this.wanted.values()) if (qos === 0) return true;
     return false;
   }
@@ -210,12 +213,14 @@ export class Subscriptions implements LocalSide, ReturnPath {
 
   // ---- messages
 
-  /** Notes a message to the remote, whose echo must not be published. */
+  /** Notes a message to the remote, which must not be published when it comes back as an echo or as a value. */
   sent(message: RemoteMessage): void {
-    if (!this.echoes.isWatching) return;
+    if (!this.echoes.isWatching && !message.retain) return;
     const { topic } = message;
     const wanted = this.ruleFor(topic) ?? (topic.includes('.') ? this.ruleFor(topic.replaceAll('.', '/')) : null);
-    if (wanted !== null || this.transparent?.wants(topic) === true) this.echoes.sent(message);
+    if (wanted === null && this.transparent?.wants(topic) !== true) return;
+    if (this.echoes.isWatching) this.echoes.sent(message);
+    if (message.retain) this.values.sent(topic, message.payloadEnd === message.payloadStart);
   }
 
   receive(publication: Publication, identifiers: readonly number[] | null, takers: Takers | null): number | Deferred {
@@ -226,9 +231,9 @@ export class Subscriptions implements LocalSide, ReturnPath {
       this.count(topic, 'loop');
       return SUCCESS;
     }
-    if (hasOwnProperties(publication.properties)) this.notes.set(RECEIVES.properties, '1');
+    if (hasOwnProperties(publication.properties)) this.notes.set(RECEIVES_PROPERTIES, '1');
     // A retained value would be fetched again.
-    if (publication.qos === 0 && !publication.retain) this.notes.set(RECEIVES.qos0, '1');
+    if (publication.qos === 0 && !publication.retain) this.qos0Ms = this.parts.clock.mono();
     const copy = identifiers?.length === 1 && this.mayHaveCopies(topic) ? this.copyOf(topic, identifiers[0]) : null;
     if (copy !== null && this.copies.absorb(publication, copy)) return SUCCESS;
     const code = this.route(publication, identifiers, takers);

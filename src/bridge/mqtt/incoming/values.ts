@@ -65,11 +65,15 @@ interface Doubt {
 }
 
 class TopicMemory {
-  /** The session in which it has last come with RETAIN; 0 = it never has. */
-  session = 0;
+  /** It has come with RETAIN. */
+  hasValue = false;
+  /** The session in which the remote has last been found to have a value that is retained here too. */
+  sharedIn = 0;
+  /** The bridge has given the remote a value, so the first to come in a quiet fetch is the answer. */
+  wasSent = false;
   /** A fetch brings one value for each local topic, and these have had theirs. */
   served: (readonly [Fetch, localTopic: string])[] = [];
-  /** Of the last value that subscribers have had, and of the doubtful messages since. */
+  /** Of the last value that subscribers have had, and of the messages since that may have lost RETAIN. */
   digests: number[] = [];
   doubt: Doubt | null = null;
   /** The connection on which its value has come without DUP. */
@@ -95,6 +99,8 @@ export class RemoteValues {
   /** Serial numbers. */
   private connection = 0;
   private session = 1;
+  /** Until a topic has a value, a remote that may keep the flag is never asked again. */
+  private hasAnyValue = false;
   /** Whether the connection resumes an implied session, and whether all its rules then fetch their values. */
   private resumption: { readonly fetches: boolean } | null = null;
   /** While a fetch is not complete: when its last value came, and when any message did. */
@@ -174,7 +180,9 @@ export class RemoteValues {
       const answers = doubt === null ? [] : this.fetchesOf(null, topic).filter(({ beganMs }) => beganMs >= doubt.atMs);
       if (doubt === null || answers.length === 0) continue;
       memory.doubt = null;
-      if (doubt.isEmpty && !served.some(([fetch]) => answers.includes(fetch))) cleared.push(doubt);
+      if (served.some(([fetch]) => answers.includes(fetch))) continue;
+      memory.wasSent = false;
+      if (doubt.isEmpty) cleared.push(doubt);
     }
     return cleared;
   }
@@ -200,12 +208,13 @@ export class RemoteValues {
 
   /** Whether the topic has ever come with RETAIN. */
   hasValue(topic: string): boolean {
-    return (this.topics.get(topic)?.session ?? 0) > 0;
+    return this.topics.get(topic)?.hasValue === true;
   }
 
-  /** Whether a value that matches the filter has come in this session. */
+  /** Whether, in this session, the remote has had a value for any topic of the filter that was retained here. */
   hasBrought(filter: string): boolean {
-    for (const [topic, { session }] of this.topics) if (session === this.session && matches(filter, topic)) return true;
+    for (const [topic, { sharedIn }] of this.topics)
+      if (sharedIn === this.session && matches(filter, topic)) return true;
     return false;
   }
 
@@ -225,25 +234,40 @@ export class RemoteValues {
     const wasSeen = (): boolean => this.pending !== null && memory?.digests.includes(digestOf(publication)) === true;
     if (isFetched) return memory?.doubt && wasSeen() ? 'known' : 'fetched';
     if (retainFlag === 'stripped' && quiet.some(({ cause }) => cause === 'doubt')) return 'known';
-    if (quiet.some(awaits) && (wasSeen() || isHeld(publication, held))) return 'known';
+    if (quiet.some(awaits) && (memory?.wasSent === true || wasSeen() || isHeld(publication, held))) return 'known';
     return retainFlag === 'exact' && (route.fetchesNothing || !awaits(this.latest)) ? 'new' : 'old';
   }
 
   /** Call once a message with RETAIN is accepted. A refused one may come again. */
-  taken(publication: Publication, { filter, localTopic }: ValueRoute, kind: ValueKind): void {
+  taken(publication: Publication, { filter, localTopic }: ValueRoute, kind: ValueKind, held: Message | null): void {
     const { topic } = publication;
     const memory = this.of(topic);
     const running = this.fetchesOf(null, topic);
     const answered = kind === 'fetched' ? this.fetchesOf(filter, topic) : [];
     if (kind === 'known') answered.push(...running);
     else memory.digests = [digestOf(publication)];
-    memory.session = this.session;
+    memory.wasSent &&= publication.payloadEnd > publication.payloadStart;
+    memory.hasValue = this.hasAnyValue = true;
     if (kind === 'new') return;
+    if (answered.length > 0 && held !== null) memory.sharedIn = this.session;
     const others = memory.served.filter(([fetch, local]) =>
       fetch === this.latest ? local !== localTopic : running.includes(fetch),
     );
     memory.served = [...others, ...[this.latest, ...answered].map((fetch) => [fetch, localTopic] as const)];
     if (this.pending !== null && answered.length > 0) this.pending.valueMs = this.clock.mono();
+  }
+
+  /** The bridge has sent a message with RETAIN on a topic that it reads. */
+  sent(topic: string, isEmpty: boolean): void {
+    this.of(topic).wasSent = !isEmpty;
+    this.hasAnyValue = true;
+  }
+
+  /** Subscribers have got a message that may have lost RETAIN. A fetch for another topic's sake may bring it again. */
+  seen(publication: Publication): void {
+    if (!this.hasAnyValue) return;
+    const { digests } = this.of(publication.topic);
+    if (digests.push(digestOf(publication)) > MAX_DIGESTS) digests.splice(1, 1);
   }
 
   /** A message has come without RETAIN on a topic that has, or has had, a retained value. */
@@ -252,7 +276,7 @@ export class RemoteValues {
     const isEmpty = publication.payloadEnd === publication.payloadStart;
     const wasEmptied = memory.doubt?.isEmpty === true && memory.doubt.held === held;
     memory.doubt = { localTopic, held, isEmpty: isEmpty || wasEmptied, atMs: this.clock.mono() };
-    if (memory.digests.push(digestOf(publication)) > MAX_DIGESTS) memory.digests.splice(1, 1);
+    this.hasAnyValue = true;
   }
 
   /** Whether the remote may have replaced this retained copy: a doubtful message has come since it was set. */

@@ -3,7 +3,8 @@
 //
 // If the bridge also reads the tree to which a rule sends, both sides may have changed a value, and the newer must win:
 //  - The rule waits until the remote's values are fetched. They replace the older ones here, which are then not sent.
-//  - A value that came from the remote is given back only if the session is lost and the fetch has brought none.
+//  - A value that came from the remote is given back only if the session is lost and the fetch has brought
+//    none of the values that are here.
 //  - A value that was set here and has not reached the remote is *owed*. A fetched value does not replace it.
 import { crc32 } from 'node:zlib';
 import type { LocalClient, LocalReceiver, LocalSubscription } from '../../../broker/broker.ts';

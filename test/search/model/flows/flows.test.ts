@@ -64,8 +64,7 @@ describe('a retained value beyond the limit', () => {
     const steps = [full, publish({ from, qos: 2, retain: true }), publish({ from, qos: 1, more: 59 })];
     const seen = await play({ settings: { retainedLimit: 1, remote }, steps: [...steps, { do: 'late' }] });
     expect([topics(seen).length, seen.late.map(({ topic }) => topic)]).toEqual([62, ['ok/2']]);
-    // Over 3.1.1, each later message on a topic that came retained counts as an update of its value.
-    expect(seen.dropped.get('retained')).toBe(from === 'remote' && remote === 4 ? 61 : 1);
+    expect(seen.dropped.get('retained')).toBe(1);
   });
 
   test('from a 5.0 client is refused and reaches nobody', async () => {
