@@ -16,7 +16,7 @@ import { RULE_METRICS } from './metrics.ts';
 import { NOBODY, type ResultContent, type RuleOutput } from './output.ts';
 import { isFar, shortValue } from './pace.ts';
 import { Repeats } from './repeats.ts';
-import type { RuleStatus, RuleStore } from './rules.ts';
+import type { RuleStatus, RuleStore, SilentTopic } from './rules.ts';
 import { type SilenceListener, Silences, type WatchedTopic } from './silence.ts';
 import { SilenceRows } from './silence-rows.ts';
 import { Transform, type TransformOutcome } from './transform.ts';
@@ -47,6 +47,7 @@ function mayPutOff(watched: WatchedTopic | undefined, fetch: number): boolean {
 export class Alarms implements RuleKind, SilenceListener, Flushable {
   dirty = false;
   readonly needsProvenance = true;
+  readonly hearsRefused = true;
   readonly silences: Silences;
   private readonly rule: CompiledRule;
   private readonly parts: AlarmParts;
@@ -83,7 +84,7 @@ export class Alarms implements RuleKind, SilenceListener, Flushable {
 
   start(): void {
     const { silences, rule } = this;
-    if (silences.size === 0) this.restore();
+    if (silences.size === 0) this.inherit();
     else this.dropUnmatched();
     for (const { filter, bridge, captures } of rule.sources)
       if (bridge === null && captures === 0 && silences.get(filter) === undefined) this.add(filter);
@@ -97,8 +98,16 @@ export class Alarms implements RuleKind, SilenceListener, Flushable {
     this.parts.metrics.remove(RULE_METRICS.silent, { rule: this.rule.options.name });
   }
 
-  /** Call after stop() if the gateway stops: the time that each live topic has run then counts after the start. */
-  pause(): void {
+  suspend(): void {
+    this.silences.suspend();
+  }
+
+  silent(): Iterable<SilentTopic> {
+    return this.silences.silent();
+  }
+
+  /** The time that each live topic has run then counts after the start. */
+  save(): void {
     this.rows.pause(this.silences.paused());
   }
 
@@ -243,7 +252,7 @@ export class Alarms implements RuleKind, SilenceListener, Flushable {
   }
 
   /** Watches the stored topics that it does not know yet. */
-  restore(): void {
+  inherit(): void {
     const paused = this.rows.paused().filter(({ topic }) => this.silences.get(topic) === undefined);
     for (const { topic, silent, lastMs, value, digest } of this.rows.read()) {
       const watched = this.silences.get(topic) === undefined ? this.silences.add(topic, silent) : null;

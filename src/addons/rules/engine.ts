@@ -9,13 +9,13 @@ import type { Turn } from '../../base/flow/turn.ts';
 import { type Log, limitLog } from '../../base/log/log.ts';
 import type { Metrics } from '../../base/metrics.ts';
 import type { Broker, MessageTimes } from '../../broker/broker.ts';
+import { kindOfRule, type RuleKindName } from '../../config/schema/rules.ts';
 import type { Publication } from '../../mqtt/message.ts';
-import type { Properties } from '../../mqtt/property.ts';
-import { Alarms } from './alarms.ts';
 import { Chains, LONGEST_CHAIN } from './chain.ts';
-import { type CompiledRule, Compiler, type RuleProblem } from './compiler.ts';
-import { RuleForwarder } from './forwarder.ts';
+import { Compiler, type RuleProblem } from './compiler.ts';
 import { ItemTally } from './items.ts';
+import type { KindManager, KindParts } from './kind.ts';
+import { basicKinds, LOADED_KINDS } from './kinds.ts';
 import { ResultOutbox } from './outbox.ts';
 import { type Fetches, Provenances } from './repeats.ts';
 import { type RefusedMessage, type RuleParts, RunningRule } from './rule.ts';
@@ -29,9 +29,7 @@ import type {
   RuleTrial,
   SilentTopic,
 } from './rules.ts';
-import { tryRule, watchRule } from './trial.ts';
-import type { WindowParts } from './windows/runner.ts';
-import type { RuleWindows } from './windows/windows.ts';
+import { watchRule } from './trial.ts';
 
 const WARN_EVERY_MS = 1000;
 
@@ -71,10 +69,9 @@ export class RuleChecker {
 }
 
 export class Rules extends RuleChecker {
-  private readonly parts: RuleParts & WindowParts;
+  private readonly parts: RuleParts & KindParts;
   private readonly chains: Chains;
-  /** null until loadWindows(). */
-  private windows: RuleWindows | null = null;
+  private readonly kinds: Map<RuleKindName, KindManager>;
   private readonly running = new Map<string, RunningRule>();
 
   constructor(parts: RulesParts) {
@@ -83,21 +80,26 @@ export class Rules extends RuleChecker {
     const warn = limitLog(parts.log, () => parts.clock.mono(), WARN_EVERY_MS);
     const shared = { ...parts, chains: this.chains, provenances: new Provenances(parts.fetches), warn };
     this.parts = { ...shared, outbox: new ResultOutbox(shared) };
+    this.kinds = basicKinds(this.parts);
     parts.ledger?.watch('rules', () =>
       [...this.running.values()].reduce((sum, rule) => sum + (rule.kind?.bytes ?? 0), 0),
     );
   }
 
-  /** Call before a rule with `window` is applied or tested, and at a start if the store has windows. */
-  async loadWindows(): Promise<void> {
-    const { RuleWindows } = await import('./windows/windows.ts');
-    this.windows ??= new RuleWindows(this.parts, this.compiler);
+  /** Loads the kinds of these rules, and those that have state in the store. Call it before apply() or a trial. */
+  async load(rules: readonly Partial<RuleOptions>[]): Promise<void> {
+    const tables = [...this.parts.store.tables.all.keys()];
+    for (const [name, { table, load }] of LOADED_KINDS) {
+      if (!rules.some((rule) => kindOfRule(rule) === name) && !tables.some((one) => one.startsWith(table))) continue;
+      const { createManager } = await load();
+      if (!this.kinds.has(name)) this.kinds.set(name, createManager(this.parts, this.compiler));
+    }
   }
 
-  /** Lets windows close and stored results leave. Call it once their receivers are there. */
+  /** Lets timers run and stored results leave. Call it once their receivers are there. */
   resume(): void {
     this.parts.outbox.resume();
-    this.windows?.resume();
+    for (const kind of this.kinds.values()) kind.resume?.();
   }
 
   /** Replaces the rule set. Unchanged rules keep their state; invalid ones are skipped (see check()). */
@@ -107,33 +109,28 @@ export class Rules extends RuleChecker {
     for (const [name, rule] of before) {
       if (JSON.stringify(wanted.get(name)) !== JSON.stringify(rule.options)) this.remove(name);
     }
-    this.windows?.passOn(rules);
+    for (const kind of this.kinds.values()) kind.passOn?.(rules);
     for (const options of rules) if (!this.running.has(options.name)) this.put(options, before.get(options.name));
-    this.windows?.keepOnly(rules);
+    for (const kind of this.kinds.values()) kind.keepOnly?.(rules);
   }
 
   /**
    * Adds or replaces a rule. If it is invalid, returns its problems and changes nothing.
-   * @param earlier the rule whose watched topics it takes over
+   * @param earlier the rule whose state it takes over
    */
   put(options: RuleOptions, earlier = this.running.get(options.name)): readonly RuleProblem[] {
     const compiled = this.compiler.compile(options);
     if (!('sources' in compiled)) return compiled;
     this.remove(options.name);
-    const { parts } = this;
-    const rule = new RunningRule(compiled, parts);
+    const rule = new RunningRule(compiled, this.parts);
     this.running.set(options.name, rule);
-    if (!options.enable) return [];
-    if (options.windowMs > 0) rule.start((context) => this.loadedWindows.runnerFor(context));
-    else if (options.silentForMs > 0)
-      rule.start((context) => new Alarms(context, parts, alarmsOf(earlier)?.silences ?? null));
-    else rule.start((context) => new RuleForwarder(context, parts));
+    if (options.enable) rule.start((context) => this.kindOf(options).create(context, earlier?.kind ?? null));
     return [];
   }
 
   /** Warnings of what apply() would do to open windows. */
   forecast(rules: readonly RuleOptions[]): string[] {
-    return this.windows?.forecast(rules) ?? [];
+    return [...this.kinds.values()].flatMap((kind) => kind.forecast?.(rules) ?? []);
   }
 
   /** False when there is no such rule. */
@@ -153,23 +150,23 @@ export class Rules extends RuleChecker {
   /** null if there is no such rule. */
   silent(name: string): Iterable<SilentTopic> | null {
     const rule = this.running.get(name);
-    return rule === undefined ? null : (alarmsOf(rule)?.silences.silent() ?? []);
+    return rule === undefined ? null : (rule.kind?.silent?.() ?? []);
   }
 
-  /** False if the rule does not watch the topic. */
+  /** False if the rule keeps nothing for the topic. */
   forget(name: string, topic: string): boolean {
-    return alarmsOf(this.running.get(name))?.forget(topic) === true;
+    return this.running.get(name)?.kind?.forget?.(topic) === true;
   }
 
   /** Lets these rules read the topics that they have inherited (succession.ts). */
   inherit(names: readonly string[]): void {
-    for (const name of names) alarmsOf(this.running.get(name))?.restore();
+    for (const name of names) this.running.get(name)?.kind?.inherit?.();
   }
 
   /** A sensor whose message we have no room for is alive, also if the watched topic is the result of other rules. */
   noRoomFor(publication: Publication): void {
     const rules = [...this.running.values()];
-    if (rules.every((rule) => alarmsOf(rule) === null)) return;
+    if (!rules.some((rule) => rule.kind?.hearsRefused)) return;
     const { qos, origin } = publication;
     const passed = this.chains.passedBy(origin) ?? [];
     const provenance = this.parts.provenances.of(publication, passed.length > 0);
@@ -181,24 +178,20 @@ export class Rules extends RuleChecker {
 
   /** Nothing falls silent and no window times out just because the gateway no longer listens. */
   suspend(): void {
-    this.windows?.suspend();
-    for (const rule of this.running.values()) alarmsOf(rule)?.silences.suspend();
+    for (const kind of this.kinds.values()) kind.suspend?.();
+    for (const rule of this.running.values()) rule.kind?.suspend?.();
   }
 
   /** Dry-runs a rule on a sample with the real code; nothing is published. */
   test(options: RuleOptions, sample: RuleSample): RuleTrial | readonly RuleProblem[] {
     const compiled = this.compiler.compile(options);
-    return 'sources' in compiled ? this.tryCompiled(compiled, sample, null) : compiled;
+    return 'sources' in compiled ? this.kindOf(options).trial(compiled, sample, null) : compiled;
   }
 
-  private tryCompiled(rule: CompiledRule, sample: RuleSample, properties: Properties | null): RuleTrial {
-    if (rule.options.windowMs > 0) return this.loadedWindows.trial(rule, sample, properties);
-    return tryRule(rule, sample, () => this.parts.clock.now(), properties);
-  }
-
-  private get loadedWindows(): RuleWindows {
-    if (this.windows === null) throw new GatewayError('GW-STATE', 'the code for windows is not loaded');
-    return this.windows;
+  private kindOf(options: RuleOptions): KindManager {
+    const kind = this.kinds.get(kindOfRule(options));
+    if (kind === undefined) throw new GatewayError('GW-STATE', `the code for ${kindOfRule(options)} is not loaded`);
+    return kind;
   }
 
   /** The options of an existing rule. */
@@ -210,13 +203,12 @@ export class Rules extends RuleChecker {
   watch(options: RuleOptions, ms: number, most: number): Promise<{ sample: RuleSample; result: RuleTrial }[]> {
     const compiled = this.compiler.compile(options);
     if (!('sources' in compiled)) return Promise.resolve([]);
-    return watchRule(compiled, this.parts, ms, most, (...message) => this.tryCompiled(compiled, ...message));
+    return watchRule(compiled, this.parts, ms, most, (...message) => this.kindOf(options).trial(compiled, ...message));
   }
 
   /** Sends what the throttles hold. One rule's output may be held again by each later rule of its chain. */
   releaseThrottled(): void {
-    for (let i = 0; i < LONGEST_CHAIN; i++)
-      for (const { kind } of this.running.values()) if (kind instanceof RuleForwarder) kind.releaseThrottled();
+    for (let i = 0; i < LONGEST_CHAIN; i++) for (const { kind } of this.running.values()) kind?.release?.();
   }
 
   /** Call before the receivers stop. What is stored and has not left by then waits for the next start. */
@@ -229,11 +221,7 @@ export class Rules extends RuleChecker {
     this.parts.outbox.pause();
     const before = new Map(this.running);
     for (const name of before.keys()) this.remove(name);
-    for (const rule of before.values()) alarmsOf(rule)?.pause();
-    this.windows?.save();
+    for (const rule of before.values()) rule.kind?.save?.();
+    for (const kind of this.kinds.values()) kind.save?.();
   }
-}
-
-function alarmsOf(rule: RunningRule | undefined): Alarms | null {
-  return rule?.kind instanceof Alarms ? rule.kind : null;
 }

@@ -63,10 +63,10 @@ export class RuleForwarder implements RuleKind, ThrottleUser<Throttled> {
   }
 
   stop(): void {
-    this.releaseThrottled();
+    this.release();
   }
 
-  releaseThrottled(): void {
+  release(): void {
     this.throttle?.stop();
   }
 

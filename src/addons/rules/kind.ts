@@ -1,15 +1,18 @@
-// What a rule does with its messages depends on its kind: forwarder.ts passes them on, alarms.ts reports their
-// absence, and windows/ sums them up. rule.ts subscribes for every kind, stops loops, and hands each message over
-// through this interface.
+// What a rule does with its messages depends on its kind, and kinds.ts lists them. rule.ts subscribes for every kind,
+// stops loops, and hands each message to a RuleKind. engine.ts tells a KindManager of what concerns all rules of a kind:
+// a change of the configuration, and the start and stop of the gateway.
 
 import type { DropCause } from '../../base/drops.ts';
+import type { Log } from '../../base/log/log.ts';
 import type { Publication } from '../../mqtt/message.ts';
+import type { Properties } from '../../mqtt/property.ts';
 import type { Chain } from './chain.ts';
 import type { CompiledRule } from './compiler.ts';
 import type { RuleCounts } from './counts.ts';
+import type { ResultOutbox, ResultOutboxParts } from './outbox.ts';
 import type { ResultContent, RuleOutput } from './output.ts';
 import type { Provenance } from './repeats.ts';
-import type { RuleStatus } from './rules.ts';
+import type { RuleOptions, RuleSample, RuleStatus, RuleTrial, SilentTopic } from './rules.ts';
 import type { SplitInput } from './split.ts';
 
 export interface RuleMessage extends SplitInput {
@@ -25,11 +28,19 @@ export interface KindContext {
   readonly output: RuleOutput;
 }
 
+/** What all kinds share. */
+export interface KindParts extends ResultOutboxParts {
+  readonly outbox: ResultOutbox;
+  readonly log: Log;
+}
+
 export interface RuleKind {
   /** The memory of its state. */
   readonly bytes: number;
   /** Whether it tells wills, clearings and repeats from live messages (repeats.ts). */
   readonly needsProvenance: boolean;
+  /** Whether a message that is refused for lack of room matters to it. */
+  readonly hearsRefused?: boolean;
   start(): void;
   stop(): void;
   /** @param publication what the publisher's acknowledgement waits for; null if a bridge has brought a frame */
@@ -40,4 +51,35 @@ export interface RuleKind {
   takeRefused(message: RuleMessage): ResultContent[];
   /** What only this kind adds to the status of its rule. */
   status(): Partial<RuleStatus>;
+  /** The topics that it has reported as silent. */
+  silent?(): Iterable<SilentTopic>;
+  /** Forgets what it keeps for a topic; false if there is nothing. */
+  forget?(topic: string): boolean;
+  /** Reads the rows that it has got from a rule which has left the configuration (succession.ts). */
+  inherit?(): void;
+  /** Sends now what it would send later. */
+  release?(): void;
+  /** The gateway no longer listens, so the absence of messages means nothing. */
+  suspend?(): void;
+  /** Called after stop() if the whole gateway stops: stores what is only in memory. */
+  save?(): void;
+}
+
+/** Makes the rules of one kind, and keeps what outlasts them. Its lists have the rules of all kinds. */
+export interface KindManager {
+  /** @param earlier the rule of the same name that it replaces, which has stopped */
+  create(context: KindContext, earlier: RuleKind | null): RuleKind;
+  /** Dry-runs a rule; nothing is published or kept. */
+  trial(rule: CompiledRule, sample: RuleSample, properties: Properties | null): RuleTrial;
+  /** Warnings of what a change to these rules would do. */
+  forecast?(rules: readonly RuleOptions[]): string[];
+  /** Gives the state of renamed rules to their heirs. Called after the old rules stop, and before the new ones start. */
+  passOn?(rules: readonly RuleOptions[]): void;
+  /** Gives up the state of all other rules. Called after the new ones have started. */
+  keepOnly?(rules: readonly RuleOptions[]): void;
+  /** The receivers are there, so timers may run. Called again after each reload. */
+  resume?(): void;
+  /** As in RuleKind. */
+  suspend?(): void;
+  save?(): void;
 }

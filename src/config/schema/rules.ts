@@ -18,6 +18,14 @@ import { ALWAYS, anyOf, type Condition, hasFields, isSet, isUnset, never } from 
 export const DAY_MS = 86_400_000;
 export const REPUB_SERVER = 'mqtt-tcp://localhost:1883';
 
+export type RuleKindName = 'messages' | 'alarms' | 'windows';
+
+/** What a rule sends. */
+export function kindOfRule(rule: Readonly<Partial<Record<'windowMs' | 'silentForMs', number>>>): RuleKindName {
+  if (rule.windowMs) return 'windows';
+  return rule.silentForMs ? 'alarms' : 'messages';
+}
+
 function checkFrom(filter: string): string | null {
   if (filter.startsWith('nng:')) return filter === 'nng:' ? 'the name of a bridge is missing after nng:' : null;
   if (filter.startsWith('$share/')) return 'a shared subscription has no meaning in a rule';

@@ -25,7 +25,7 @@ import { skippedRule } from '../../config/nanomq/refused-rules.ts';
 import { ConfigError, formatProblem, type Problem } from '../../config/problem.ts';
 import type { RuleConfig } from '../../config/rules.ts';
 import { isTree, type Tree } from '../../config/tree.ts';
-import { UNSENT_TABLE, WINDOW_TABLE } from '../../mqtt/client-id.ts';
+import { UNSENT_TABLE } from '../../mqtt/client-id.ts';
 import type { Common, Part, Prepared, Transition } from '../lifecycle.ts';
 import { type Edit, type EditedBlock, type Editor, withNamed } from '../manage/edits.ts';
 import { planRemoval, planRule } from '../manage/kept-block.ts';
@@ -99,8 +99,7 @@ export class RulesControl implements RuleControl, Part {
       ([name, rows]) => name.startsWith(UNSENT_TABLE) && rows.size > 0,
     );
     const engine = config.rules.length === 0 && unsent.length === 0 ? this.engine : await this.load();
-    if (rules.some(({ windowMs }) => windowMs > 0) || unsent.some(([name]) => name.startsWith(WINDOW_TABLE)))
-      await engine?.loadWindows();
+    await engine?.load(rules);
     if (dryRun) effects.warnings.push(...(engine?.forecast(rules.map(optionsOf)) ?? []));
     // A rule that is only switched off keeps its topics, so that switching it on repeats no alarm.
     const watching = config.rules.filter(({ silentForMs }) => silentForMs > 0);
@@ -220,9 +219,9 @@ export class RulesControl implements RuleControl, Part {
     return read.ok ? { ok: true, options: optionsOf(read.value) } : { ok: false, problems: [...read.problems] };
   }
 
-  private async loadFor({ windowMs }: RuleOptions): Promise<Rules> {
+  private async loadFor(options: RuleOptions): Promise<Rules> {
     const engine = await this.load();
-    if (windowMs > 0) await engine.loadWindows();
+    await engine.load([options]);
     return engine;
   }
 

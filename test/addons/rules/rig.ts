@@ -42,7 +42,7 @@ export class RuleRig {
   /** A rig whose rules may have windows. */
   static async withWindows(rules: readonly Partial<RuleOptions>[], take?: RuleTarget['take']): Promise<RuleRig> {
     const rig = new RuleRig([], take);
-    await rig.engine.loadWindows();
+    await rig.engine.load([{ windowMs: 1 }]);
     rig.engine.resume();
     rig.apply(rules);
     return rig;

@@ -14,9 +14,9 @@ import type { Origin, Publication } from '../../../mqtt/message.ts';
 import type { Qos } from '../../../mqtt/packet.ts';
 import { type CompiledRule, sourceFor } from '../compiler.ts';
 import { type ItemCount, keyIn, topicIn } from '../items.ts';
-import type { KindContext, RuleKind, RuleMessage } from '../kind.ts';
+import type { KindContext, KindParts, RuleKind, RuleMessage } from '../kind.ts';
 import { RULE_METRICS } from '../metrics.ts';
-import { BATCH_RESULTS, type ResultOutbox, type ResultOutboxParts } from '../outbox.ts';
+import { BATCH_RESULTS } from '../outbox.ts';
 import { broughtTime, NOBODY, type ResultContent } from '../output.ts';
 import { isRetainedAgain } from '../repeats.ts';
 import type { RuleOptions, RuleStatus } from '../rules.ts';
@@ -51,11 +51,6 @@ const JUMP_LOG_MS = 1000;
 /** With `time`, the window in which an outage begins waits at least this long for the device's buffer. */
 const BUFFER_WAIT_MS = 3_600_000;
 
-export interface WindowParts extends ResultOutboxParts {
-  readonly outbox: ResultOutbox;
-  readonly log: Log;
-}
-
 /** The QoS of a result. A row of QoS 2 waits for its commit, so that no crash gives it a second job id. */
 export function resultQos({ qos, toTable }: RuleOptions): Qos {
   return qos ?? (toTable === '' ? 1 : 2);
@@ -80,7 +75,7 @@ export class WindowRunner implements RuleKind, TimeoutUser, WindowRule {
   readonly hasTime: boolean;
   readonly options: RuleOptions;
   private readonly context: KindContext;
-  private readonly parts: WindowParts;
+  private readonly parts: KindParts;
   private readonly clock: WindowClock;
   private readonly eviction: SeriesEviction;
   private readonly zones: ZoneWatch;
@@ -99,7 +94,7 @@ export class WindowRunner implements RuleKind, TimeoutUser, WindowRule {
   /** The publisher of the last message, and its number. */
   private lastPublisher: { readonly origin: Origin | null; readonly number: number } = { origin: null, number: 0 };
 
-  constructor(context: KindContext, parts: WindowParts, clock: WindowClock, series: SeriesTable) {
+  constructor(context: KindContext, parts: KindParts, clock: WindowClock, series: SeriesTable) {
     const { options } = context.rule;
     const now = (): number => clock.now();
     const cell = (name: keyof typeof RULE_METRICS): Cell =>

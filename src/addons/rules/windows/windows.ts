@@ -10,12 +10,12 @@ import { WINDOW_TABLE } from '../../../mqtt/client-id.ts';
 import type { Properties } from '../../../mqtt/property.ts';
 import { type CompiledRule, type Compiler, sourceFor } from '../compiler.ts';
 import { topicIn } from '../items.ts';
-import type { KindContext } from '../kind.ts';
+import type { KindContext, KindManager, KindParts } from '../kind.ts';
 import { contextOf } from '../rule.ts';
 import type { RuleOptions, RuleSample, RuleTrial } from '../rules.ts';
 import { succeeds } from '../succession.ts';
 import { WindowClock } from './clock.ts';
-import { type WindowParts, WindowRunner } from './runner.ts';
+import { WindowRunner } from './runner.ts';
 import { SeriesTable } from './series.ts';
 import { tryWindows } from './trial.ts';
 
@@ -35,22 +35,25 @@ function continues(rule: CompiledRule, earlier: RuleOptions): (topic: string) =>
   return (topic) => isAlike && sourceFor(rule, topic) !== undefined;
 }
 
-export class RuleWindows {
-  private readonly parts: WindowParts;
+export function createManager(parts: KindParts, compiler: Compiler): KindManager {
+  return new RuleWindows(parts, compiler);
+}
+
+class RuleWindows implements KindManager {
+  private readonly parts: KindParts;
   private readonly clock: WindowClock;
   private readonly compiler: Compiler;
   /** By the name of the rule. Those of rules that are switched off stay, and do not run. */
   private readonly runners = new Map<string, WindowRunner>();
   private startedMs: number | null = null;
 
-  constructor(parts: WindowParts, compiler: Compiler) {
+  constructor(parts: KindParts, compiler: Compiler) {
     this.parts = parts;
     this.clock = new WindowClock(parts.clock);
     this.compiler = compiler;
   }
 
-  /** The runner of a rule that is about to start. Its predecessor must have stopped. */
-  runnerFor(context: KindContext): WindowRunner {
+  create(context: KindContext): WindowRunner {
     const { rule } = context;
     const { options } = rule;
     const earlier = this.find(options.name);
@@ -66,7 +69,6 @@ export class RuleWindows {
     return runner;
   }
 
-  /** Gives the windows of renamed rules their new names. Call it after the old rules stop, and before the new start. */
   passOn(rules: readonly RuleOptions[]): void {
     for (const name of this.names()) {
       const runner = rules.some((rule) => rule.name === name) ? null : this.find(name);
