@@ -13,6 +13,8 @@ import { isRecord, parseJson, writeJson } from '../base/text/json.ts';
 /** The columns that a table fills itself. A rule may supply only the time. */
 export const JOB_ID = 'job_id';
 export const TIME = 'time';
+/** The member whose own members become fields of a point in InfluxDB. */
+export const SPREAD = '*';
 export const ROW_ID = 'rowid';
 /** The member that InfluxDB gets as the tag `topic`. No rule can give a column of InfluxDB such a name. */
 export const TOPIC_TAG = '_topic';
@@ -64,6 +66,21 @@ export function withTopicTag(row: string, topic: string): string {
   return `${row.slice(0, -1)},"${TOPIC_TAG}":${writeJson(topic)}}`;
 }
 
+/** The value of SPREAD. */
+export function writeRowFields(fields: Iterable<readonly [unknown, unknown]>): string {
+  let json = '';
+  for (const [name, value] of fields)
+    json += `${json === '' ? '' : ','}${writeJson(String(name))}:${writeRowValue(value)}`;
+  return `{${json}}`;
+}
+
+/** The name of a field that a device has chosen: itself, or else NAME_field, NAME_field2 and so on. */
+export function freeName(name: string, isTaken: (name: string) => boolean): string {
+  let free = name;
+  for (let n = 1; isTaken(free); n++) free = `${name}_field${n === 1 ? '' : n}`;
+  return free;
+}
+
 export function writeFailedRow(reason: string, payload: Buffer): string {
   return `[${writeJson(reason)},${writeRowValue(asSent(payload))}]`;
 }
@@ -73,6 +90,15 @@ export function parseRow(text: string): Readonly<Record<string, unknown>> {
   const row = parseJson(text);
   if (isRecord(row)) return row;
   throw new Error(Array.isArray(row) && typeof row[0] === 'string' ? row[0] : 'the message is no row');
+}
+
+type Members = Readonly<Record<string, unknown>>;
+
+/** The members that the rule has named, and those of SPREAD. */
+export function splitRow(row: Members): readonly [written: Members, spread?: Members] {
+  if (!(SPREAD in row)) return [row];
+  const { [SPREAD]: spread, ...written } = row;
+  return isRecord(spread) ? [written, spread] : [written];
 }
 
 export function readRowValue(member: unknown): RowValue {
