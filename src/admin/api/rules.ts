@@ -48,6 +48,10 @@ const RULE_FIELDS = {
   silent: v.optional(INT),
   series: v.optional(INT),
   untimed: v.optional(INT),
+  groups: v.optional(INT),
+  values: v.optional(INT),
+  active: v.optional(INT),
+  waiting: v.optional(INT),
 };
 /** The other members are the keys of the rule's block. */
 const RULE_STATUS = open(RULE_FIELDS);
@@ -107,12 +111,14 @@ const ONE_OUTCOME = {
 const ITEM_OUTCOME = v.object({ key: TEXT, ...ONE_OUTCOME });
 export type ItemOutcomeJson = TypeOf<typeof ITEM_OUTCOME>;
 
-/** `items` with `each`, and `after_ms` and `without_last` with `silent_for`: see RuleTrial. */
+/** `items` with `each`, `after_ms` and `without_last` with `silent_for`, `for_ms` and `every_ms`: see RuleTrial. */
 const OUTCOME = {
   ...ONE_OUTCOME,
   items: v.optional(arrayOf(ITEM_OUTCOME)),
   after_ms: v.optional(INT),
   without_last: v.optional(TEXT),
+  for_ms: v.optional(INT),
+  every_ms: v.optional(INT),
 };
 const RULE_OUTCOME = v.object(OUTCOME);
 export type RuleOutcomeJson = TypeOf<typeof RULE_OUTCOME>;
@@ -134,6 +140,10 @@ function shown({
   silent,
   series,
   untimed,
+  groups,
+  values,
+  active,
+  waiting,
   config,
 }: RunningRuleView): RuleStatusJson {
   const error =
@@ -144,7 +154,8 @@ function shown({
   const counts = { matched, passed, dropped: { ...dropped }, ...(watched !== undefined && { watched, silent }) };
   const nulls = failedColumns === undefined ? {} : { failed_columns: failedColumns };
   const windows = series === undefined ? {} : { series, untimed };
-  return { ...counts, ...nulls, ...windows, last_error: error, ...document, name, enable: enabled };
+  const held = { ...(groups !== undefined && { groups, values }), ...(active !== undefined && { active, waiting }) };
+  return { ...counts, ...nulls, ...windows, ...held, last_error: error, ...document, name, enable: enabled };
 }
 
 function silentRow({ topic, lastMs }: SilentTopic): SilentTopicJson {
@@ -157,11 +168,13 @@ function wanted(document: JsonObject): JsonObject {
   return Object.fromEntries(Object.entries(document).filter(([name, value]) => isKey(name) && value !== null));
 }
 
-function triedFields({ items, afterMs, withoutLast, ...result }: RuleTrial): RuleOutcomeJson {
+function triedFields({ items, afterMs, withoutLast, forMs, everyMs, ...result }: RuleTrial): RuleOutcomeJson {
   return {
     ...outcomeFields(result),
     ...(items && { items: items.map(({ key, ...item }) => ({ key, ...outcomeFields(item) })) }),
     ...(afterMs !== undefined && { after_ms: afterMs }),
+    ...(forMs !== undefined && { for_ms: forMs }),
+    ...(everyMs !== undefined && { every_ms: everyMs }),
     ...(withoutLast !== undefined && { without_last: Buffer.from(withoutLast).toString() }),
   };
 }

@@ -12,6 +12,7 @@ import type { NngBridgeConfig } from '../../../config/bridges.ts';
 import type { Config, MqttBridgeConfig, NngReqConfig } from '../../../config/config.ts';
 import { nngBridges } from '../../../config/nng-bridges.ts';
 import type { RuleConfig } from '../../../config/rules.ts';
+import { kindOfRule } from '../../../config/schema/rules.ts';
 import { capturesOf, fillTemplate, parseTemplate, wildcardCount } from '../../../mqtt/template.ts';
 import { matches, parseShare } from '../../../mqtt/topic.ts';
 import type { RoutedCopy } from './routing.ts';
@@ -123,8 +124,9 @@ export function chainOf(party: string): string[] {
   return names.map((name) => name.replaceAll('%7E', '~').replaceAll('%25', '%'));
 }
 
-function kindOf({ silentForMs, windowMs }: RuleConfig): string {
-  return silentForMs > 0 ? ' alarms' : windowMs > 0 ? ' windows' : '';
+function kindOf(rule: RuleConfig): string {
+  const kind = kindOfRule(rule);
+  return kind === 'messages' ? '' : ` ${kind}`;
 }
 
 /** A rule that reports silences or sums up windows does not replace one that forwards messages, nor the other way. */
