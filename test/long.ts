@@ -31,7 +31,7 @@ export const GATES: readonly string[] = [
   'test/search/{model/excuses,model/model,model/mosquitto,chains/chains,chains/refusals,places/places}.test.ts',
   'test/bridge/mqtt/batches.test.ts',
   'test/queue/queue.test.ts',
-  'test/search/{results/results,tables/tables,windows/windows}.test.ts',
+  'test/search/{results/results,tables/tables,windows/windows,windows/held}.test.ts',
   'test/gateway/rule-promises.test.ts',
   'test/faults/libsql.test.ts',
   'test/gateway/{books,pairs,queues,reloads,stored-state}.test.ts',
