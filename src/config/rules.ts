@@ -9,8 +9,17 @@ import type { ValueOf } from './schema/key.ts';
 import type { RULE } from './schema/rules.ts';
 import type { TABLE } from './schema/tables.ts';
 
-export type RuleConfig = Effective<ValueOf<typeof RULE>> & {
+export interface Shifts {
+  /** Their starts, in ascending minutes of the local day. */
+  readonly minutes: readonly number[];
+  readonly zone: string;
+}
+
+export type RuleConfig = Omit<Effective<ValueOf<typeof RULE>>, 'window'> & {
   readonly name: string;
+  /** With shifts, the length of the longest one. */
+  readonly windowMs: number;
+  readonly shifts?: Shifts;
   /** Source positions of the keys that hold expressions and topics. */
   readonly places: Readonly<Record<string, Position>>;
   readonly source: Position;

@@ -1,6 +1,11 @@
 // What a table has to know about the rules that fill it. Pure.
+import { hasMoreValues } from '../../base/text/json.ts';
+import { kindOfRule } from '../../config/schema/rules.ts';
+import { freeName, parseRow, SPREAD, writeRowFields } from '../../formats/row.ts';
 import { Compiler, givesText } from './compiler.ts';
+import { flatten, itemsIn } from './items.ts';
 import type { FillingRule, RuleOptions } from './rules.ts';
+import { jsonIn } from './transform.ts';
 
 /** Leaves out the rules without a table, and those that are invalid. */
 export function fillingRules(rules: readonly RuleOptions[]): FillingRule[] {
@@ -16,6 +21,31 @@ export function fillingRules(rules: readonly RuleOptions[]): FillingRule[] {
       isText: givesText(options, expression),
       readsTopic: expression.names.has('topic'),
     }));
-    return { name: options.name, table: options.toTable, columns, sumsTopics: options.windowMs > 0 && hasTopics };
+    const sumsTopics = options.windowMs > 0 && hasTopics;
+    const withFields = storesPayload(options) ? (row: string) => withPayloadFields(row, options.maxValues) : undefined;
+    return { name: options.name, table: options.toTable, columns, sumsTopics, withFields };
   });
+}
+
+/** Whether its rows have only the topic and the payload, which may be JSON. */
+function storesPayload(options: RuleOptions): boolean {
+  const { set, each, payload } = options;
+  const kind = kindOfRule(options);
+  if (set.length > 0) return false;
+  return kind === 'samples' || (kind === 'messages' && each === '' && (payload === 'auto' || payload === 'json'));
+}
+
+/** Returns the row as it is unless its payload is a JSON object. */
+function withPayloadFields(row: string, maxValues: number): string {
+  // A message of which no row could be made is a list.
+  const members = row.startsWith('{') ? parseRow(row) : {};
+  if (typeof members.payload !== 'string') return row;
+  const payload = Buffer.from(members.payload);
+  const object = hasMoreValues(payload, maxValues) ? null : jsonIn(payload, false);
+  if (!itemsIn(object)?.keys) return row;
+  const flat = flatten(object, true);
+  // The user has not written these columns, so they must not hide a device's field of the same name.
+  const nameOf = (name: string): string =>
+    Object.hasOwn(members, name) ? freeName(name, (one) => flat.has(one)) : name;
+  return `${row.slice(0, -1)},"${SPREAD}":${writeRowFields([...flat].map(([name, value]) => [nameOf(name), value]))}}`;
 }

@@ -3,7 +3,8 @@
 
 import { targetsOf } from '../../base/receivers.ts';
 import { PHRASES } from '../../base/text/phrases.ts';
-import { TIME } from '../../formats/row.ts';
+import { kindOfRule } from '../../config/schema/rules.ts';
+import { SPREAD, TIME } from '../../formats/row.ts';
 import { parseTemplate, type Template, wildcardCount } from '../../mqtt/template.ts';
 import { isShared, isTopicFilter, isTopicName, matches } from '../../mqtt/topic.ts';
 import { type Expression, Expressions, type ScopeKind } from './expression.ts';
@@ -54,6 +55,8 @@ export interface RuleProblem {
 }
 
 const OF_WINDOW: readonly string[] = ['start', 'count', 'sum', 'mean', 'min', 'max', 'increase'];
+/** What `set` sees in a rule that makes results of its own. */
+const RESULT_SCOPES = { alarms: 'alarm', windows: 'window', samples: 'sample', conditions: 'condition' } as const;
 const NNG_SOURCE = 'nng:';
 const FIELD = /\bpayload(?:\.(\w+)|\[['"]([^'"]+))/g;
 
@@ -70,7 +73,8 @@ export class Compiler {
     const problems: RuleProblem[] = [];
     const input = options.each === '' ? 'message' : 'item';
     const expression = (key: string, source: string, kind: ScopeKind = input): Expression | null => {
-      const compiled = (this.expressions[kind] ??= new Expressions(kind)).compile(source);
+      const renames = key === `set.${SPREAD}` && options.toTable !== '';
+      const compiled = (this.expressions[kind] ??= new Expressions(kind)).compile(source, renames);
       if (typeof compiled !== 'string') return compiled;
       problems.push({ key, text: placeholderAdvice(source, options.from) ?? withAdvice(compiled, kind) });
       return null;
@@ -80,10 +84,12 @@ export class Compiler {
       problems.push({ key: 'each', text: `the value must be a map or a list, not of the type ${each.type}` });
     const where = options.where === '' ? null : expression('where', options.where);
     const changed = options.changed === '' ? null : expression('changed', options.changed);
-    const hasWindow = options.windowMs > 0;
-    const value = !hasWindow || options.value === '' ? null : expression('value', options.value);
+    const ruleKind = kindOfRule(options);
+    const hasWindow = ruleKind === 'windows';
+    const hasValue = hasWindow || ruleKind === 'samples';
+    const value = !hasValue || options.value === '' ? null : expression('value', options.value);
     const time = !hasWindow || options.time === '' ? null : expression('time', options.time);
-    const result = hasWindow ? 'window' : options.silentForMs > 0 ? 'alarm' : input;
+    const result = ruleKind === 'messages' ? input : RESULT_SCOPES[ruleKind];
     const set = keysOf(options).flatMap(([name, source]) => {
       const compiled = expression(`set.${name}`, source, result);
       return compiled === null ? [] : [[name, compiled] as const];
@@ -95,7 +101,7 @@ export class Compiler {
     const observes = rest === null ? null : expression('where', rest);
     const expressions = [each, where, changed, value, time, ...set.map(([, one]) => one)].filter((one) => one !== null);
     const names = new Set(expressions.flatMap((one) => [...one.names]));
-    if (sources.some(({ to }) => to.json) || (hasWindow && value === null && each === null)) names.add('payload');
+    if (sources.some(({ to }) => to.json) || (hasValue && value === null && each === null)) names.add('payload');
     const decoder = options.payload === 'auto' ? this.decoder : null;
     const fields = new Set(
       expressions.flatMap(({ source }) => [...source.matchAll(FIELD)].map((one) => one[1] ?? one[2])),
@@ -117,17 +123,19 @@ export function givesText({ set }: RuleOptions, { type, source }: Expression): b
 }
 
 /** `set`, or what stands for it: the fields of an alarm or a window, or the columns of a row. */
-export function keysOf({ set, toTable, payload, each, silentForMs, windowMs }: RuleOptions): RuleOptions['set'] {
+export function keysOf(options: RuleOptions): RuleOptions['set'] {
+  const { set, toTable, payload, each, silentForMs, windowMs, forMs, everyMs } = options;
   const lacksTime = windowMs > 0 && toTable !== '' && set.every(([name]) => name.toLowerCase() !== TIME);
   if (set.length > 0) return lacksTime ? [[TIME, 'start'], ...set] : set;
   if (silentForMs > 0) return ['topic', 'silent', 'last'].map((name) => [name, name]);
+  if (forMs > 0) return ['topic', 'active', 'since'].map((name) => [name, name]);
   if (windowMs > 0) {
     const names = [TIME, ...(toTable === '' ? [] : ['topic', 'key']), 'count', 'mean', 'min', 'max', 'last'];
     return names.map((name) => [name, name === TIME ? 'start' : name]);
   }
   if (toTable === '') return set;
   // A column has one type, whichever item comes first. So all are kept as text, and numbers also as numbers.
-  if (each !== '')
+  if (each !== '' && !everyMs)
     return Object.entries({
       topic: 'topic',
       key: 'string(key)',
@@ -157,6 +165,8 @@ function withAdvice(error: string, kind: ScopeKind): string {
   if (name === undefined) return error;
   if (kind === 'alarm') return `${error}; with silent_for, set has only topic, silent, last and now`;
   if (kind === 'window') return `${error}; with window, set has only topic, key, ${OF_WINDOW.join(', ')} and last`;
+  if (kind === 'sample') return `${error}; with every, set has only topic, payload, rawPayload and now`;
+  if (name === 'active' || name === 'since') return `${error}; set has it in a rule with for`;
   if (OF_WINDOW.includes(name)) return `${error}; set has it in a rule with window`;
   if (name === 'key' || name === 'item') return `${error}; where, set and changed have it in a rule with each`;
   return name === 'silent' || name === 'last' ? `${error}; set has it in a rule with silent_for` : error;

@@ -5,6 +5,7 @@ import type { DropCause } from '../../base/drops.ts';
 import type { Log } from '../../base/log/log.ts';
 import type { Cell, Metrics } from '../../base/metrics.ts';
 import { targetsOf } from '../../base/receivers.ts';
+import { kindOfRule } from '../../config/schema/rules.ts';
 import type { Origin } from '../../mqtt/message.ts';
 import { RULE_METRICS } from './metrics.ts';
 import type { RuleOptions, RuleOutlet, RuleStatus } from './rules.ts';
@@ -30,7 +31,7 @@ export class RuleCounts {
   /** Its name in drop reports. */
   private readonly party: string;
   private readonly parts: CountParts;
-  /** null unless the rule makes rows, alarms or windows. */
+  /** null unless the rule makes rows, or results of its own. */
   private readonly nulls: Cell | null;
   /** A field that some devices lack is nothing unusual, so each column that fails is logged only once. */
   private readonly loggedColumns = new Set<string>();
@@ -38,7 +39,7 @@ export class RuleCounts {
   private lastError: RuleStatus['lastError'] = null;
 
   constructor(options: RuleOutlet & Partial<RuleOptions>, parts: CountParts) {
-    const { name: rule, toTable, silentForMs, windowMs } = options;
+    const { name: rule, toTable } = options;
     const { metrics } = parts;
     this.name = rule;
     this.party = `rule:${rule}`;
@@ -46,7 +47,8 @@ export class RuleCounts {
     this.matched = metrics.cell(RULE_METRICS.matched, { rule });
     this.passed = metrics.cell(RULE_METRICS.passed, { rule });
     this.held = metrics.cell(RULE_METRICS.held, { rule });
-    this.nulls = toTable === '' && !silentForMs && !windowMs ? null : metrics.cell(RULE_METRICS.nulls, { rule });
+    this.nulls =
+      toTable === '' && kindOfRule(options) === 'messages' ? null : metrics.cell(RULE_METRICS.nulls, { rule });
     const elsewhere = targetsOf(options).map(({ kind }) => kind.missing);
     for (const reason of [...DROP_REASONS, ...elsewhere]) metrics.cell(RULE_METRICS.dropped, { rule, reason });
   }

@@ -92,7 +92,7 @@ export class Rules extends RuleChecker {
     for (const [name, { table, load }] of LOADED_KINDS) {
       if (!rules.some((rule) => kindOfRule(rule) === name) && !tables.some((one) => one.startsWith(table))) continue;
       const { createManager } = await load();
-      if (!this.kinds.has(name)) this.kinds.set(name, createManager(this.parts, this.compiler));
+      if (!this.kinds.has(name)) this.kinds.set(name, createManager(this.parts, table, this.compiler));
     }
   }
 

@@ -40,6 +40,8 @@ export interface Scope {
   item: unknown;
   silent: boolean;
   last: Date | number | null;
+  active: boolean;
+  since: Date;
 }
 
 /** What `set` sees of a window, besides its topic and key. */
@@ -66,11 +68,13 @@ const MESSAGE = {
   now: 'google.protobuf.Timestamp',
 } as const;
 
-/** The variables and their types, by what an expression is about: a message, an item, a silent topic or a window. */
+/** The variables and their types, by what an expression is about. */
 const VARIABLES = {
   message: MESSAGE,
   item: { ...MESSAGE, key: 'dyn', item: 'dyn' },
   alarm: { topic: 'string', silent: 'bool', last: 'dyn', now: MESSAGE.now },
+  sample: { topic: 'string', payload: 'dyn', rawPayload: 'dyn', now: MESSAGE.now },
+  condition: { ...MESSAGE, active: 'bool', since: MESSAGE.now },
   window: {
     ...{ topic: 'string', key: 'string', start: MESSAGE.now, count: 'int', sum: 'double', mean: 'double' },
     ...{ min: 'double', max: 'double', last: 'double', increase: 'double' },
@@ -107,6 +111,8 @@ interface Found {
 const LINEAR = 'matchesInLinearTime';
 /** Replaces timestamp(), which in the library refuses many of the times that devices send. */
 const ANY_TIME = 'timestampOfAnyForm';
+/** Replaces flatten() where its values become the fields of a point, so that an awkward name costs no point. */
+const RENAMING = 'flattenAndRename';
 /** CEL's range of times: the years 1 to 9999. */
 const TIME_RANGE = { leastMs: -62_135_596_800_000, mostMs: 253_402_300_799_999 } as const;
 
@@ -137,20 +143,24 @@ export class Expressions {
     environment.registerFunction('millis(google.protobuf.Timestamp): int', (time: Date) => BigInt(time.getTime()));
     environment.registerFunction('json(dyn): string', (value: unknown) => writeJson(value));
     environment.registerFunction('keyBy(dyn, string): map<string, dyn>', keyBy);
-    environment.registerFunction('flatten(dyn): map<string, dyn>', flatten);
+    environment.registerFunction('flatten(dyn): map<string, dyn>', (value) => flatten(value));
+    environment.registerFunction(`${RENAMING}(dyn): map<string, dyn>`, (value) => flatten(value, true));
     environment.registerFunction('double(bool): double', Number);
     environment.registerFunction(`string.${LINEAR}(string): bool`, (text: string, source: string) =>
       (this.patterns.get(source) ?? /$^/).test(text),
     );
   }
 
-  /** Returns the compiled expression, or a one-line error. */
-  compile(source: string): Expression | string {
+  /**
+   * Returns the compiled expression, or a one-line error.
+   * @param renames as in flatten()
+   */
+  compile(source: string, renames = false): Expression | string {
     if (source.length > LONGEST_SOURCE) return `longer than ${LONGEST_SOURCE} characters`;
     try {
       const parsed = this.environment.parse(source);
       const paths = pathsBelow(parsed.ast);
-      const found = this.inspect(parsed.ast as unknown as SyntaxNode);
+      const found = this.inspect(parsed.ast as unknown as SyntaxNode, renames);
       if (typeof found === 'string') return found;
       const checked = parsed.check();
       if (!checked.valid) return firstLine(checked.error);
@@ -164,7 +174,7 @@ export class Expressions {
   }
 
   /** Collects a tree's names and loop depth; returns an error string for forbidden constructs. */
-  private inspect(root: SyntaxNode): Found | string {
+  private inspect(root: SyntaxNode, renames: boolean): Found | string {
     const names = new Set<string>();
     const nodes: SyntaxNode[] = [];
     const splitTexts = new Set<unknown>();
@@ -180,6 +190,7 @@ export class Expressions {
       else if (op === 'map') keepAllKeys(node);
       if (depth > 0 && (op === '||' || op === '&&')) this.errors.guardOperand((args as SyntaxNode[])[0]);
       if (op === 'call' && isTimestampCall(args)) args[0] = ANY_TIME;
+      if (op === 'call' && renames && Array.isArray(args) && args[0] === 'flatten') args[0] = RENAMING;
       if (op !== 'rcall') {
         visit(args, depth);
         return;

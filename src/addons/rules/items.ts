@@ -2,6 +2,7 @@
 // so that their results are stored together with it. The limits keep that time short. Pure.
 
 import { isRecord, writeJson } from '../../base/text/json.ts';
+import { freeName } from '../../formats/row.ts';
 import type { Template } from '../../mqtt/template.ts';
 
 /** Items that a rule may take from one message, together with all the messages that other rules make of it. */
@@ -45,17 +46,24 @@ export function keyBy(list: unknown, field: string): Map<string, unknown> {
 /**
  * Makes one map of nested maps and lists, whose names and indexes it joins with "_". Any other value gets the name
  * "value". Throws rather than leave a value out.
+ * @param renames never throw: cut a long name, and change one that is taken
  */
-export function flatten(value: unknown): Map<string, unknown> {
+export function flatten(value: unknown, renames = false): Map<string, unknown> {
   const flat = new Map<string, unknown>();
   const add = ({ keys, values }: Items, prefix: string): void => {
     for (let i = 0; i < values.length; i++) {
       const name = prefix + String(keys === null ? i : keys[i]);
-      if (name.length > LONGEST_NAME) throw new Error(`flatten(): a name has more than ${LONGEST_NAME} characters`);
-      const inner = itemsIn(values[i]);
+      const isLong = name.length > LONGEST_NAME;
+      const inner = isLong ? null : itemsIn(values[i]);
       if (inner !== null) add(inner, `${name}_`);
-      else if (flat.has(name)) throw new Error(`flatten(): two values have the name ${JSON.stringify(name)}`);
-      else flat.set(name, values[i]);
+      else if (!isLong && !flat.has(name)) flat.set(name, values[i]);
+      else if (renames)
+        flat.set(
+          freeName(name.slice(0, LONGEST_NAME), (one) => flat.has(one)),
+          values[i],
+        );
+      else if (isLong) throw new Error(`flatten(): a name has more than ${LONGEST_NAME} characters`);
+      else throw new Error(`flatten(): two values have the name ${JSON.stringify(name)}`);
     }
   };
   add(itemsIn(value) ?? { keys: ['value'], values: [value] }, '');

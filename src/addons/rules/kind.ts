@@ -51,6 +51,8 @@ export interface RuleKind {
   takeRefused(message: RuleMessage): ResultContent[];
   /** What only this kind adds to the status of its rule. */
   status(): Partial<RuleStatus>;
+  /** Sees the values that are retained when it starts. */
+  takeRetained?(message: RuleMessage): void;
   /** The topics that it has reported as silent. */
   silent?(): Iterable<SilentTopic>;
   /** Forgets what it keeps for a topic; false if there is nothing. */

@@ -1,6 +1,6 @@
 // The kinds of rule. Those with a folder of their own are loaded only when a rule or the store needs them.
 import type { RuleKindName } from '../../config/schema/rules.ts';
-import { WINDOW_TABLE } from '../../mqtt/client-id.ts';
+import { UNSENT_TABLE, WINDOW_TABLE } from '../../mqtt/client-id.ts';
 import { Alarms } from './alarms.ts';
 import type { Compiler } from './compiler.ts';
 import { RuleForwarder } from './forwarder.ts';
@@ -10,11 +10,13 @@ import { tryRule } from './trial.ts';
 interface LoadedKind {
   /** The prefix of its tables in the store. */
   readonly table: string;
-  load(): Promise<{ createManager(parts: KindParts, compiler: Compiler): KindManager }>;
+  load(): Promise<{ createManager(parts: KindParts, table: string, compiler: Compiler): KindManager }>;
 }
 
 export const LOADED_KINDS: readonly (readonly [RuleKindName, LoadedKind])[] = [
   ['windows', { table: WINDOW_TABLE, load: () => import('./windows/windows.ts') }],
+  ['samples', { table: `${UNSENT_TABLE}values:`, load: () => import('./every/every.ts') }],
+  ['conditions', { table: `${UNSENT_TABLE}conditions:`, load: () => import('./for/for.ts') }],
 ];
 
 /** The kinds that are always there. */

@@ -34,7 +34,7 @@ export const RULE_METRICS = {
   },
   alarms: {
     name: 'tidegate_rule_alarms_total',
-    text: 'Times that a topic has fallen silent or has spoken again',
+    text: 'Times that a topic has fallen silent or has spoken again, or an alarm of for has begun or ended',
     type: 'counter',
     unit: 'messages',
   },
@@ -46,7 +46,7 @@ export const RULE_METRICS = {
   },
   readings: {
     name: 'tidegate_rule_readings_total',
-    text: 'Readings that a rule has added to its windows',
+    text: 'Readings that a rule has added to its windows, held as values, or tested for its alarms',
     type: 'counter',
     unit: 'messages',
   },
@@ -62,9 +62,21 @@ export const RULE_METRICS = {
     type: 'counter',
     unit: 'messages',
   },
+  samples: {
+    name: 'tidegate_rule_samples_total',
+    text: 'Samples that a rule with every has made',
+    type: 'counter',
+    unit: 'messages',
+  },
+  active: {
+    name: 'tidegate_rule_active_alarms',
+    text: 'Topics for which a rule with for has raised its alarm',
+    type: 'gauge',
+    unit: 'items',
+  },
   series: {
     name: 'tidegate_rule_series',
-    text: 'Topics or items for which a rule keeps windows',
+    text: 'Topics or items for which a rule keeps windows or values',
     type: 'gauge',
     unit: 'items',
   },

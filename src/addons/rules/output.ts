@@ -21,7 +21,7 @@ import type { RuleCounts } from './counts.ts';
 import { type ItemTally, topicIn } from './items.ts';
 import type { Changes } from './pace.ts';
 import type { Provenance, Provenances } from './repeats.ts';
-import type { RuleOutlet, RuleTargets } from './rules.ts';
+import type { RuleOptions, RuleOutlet, RuleTargets } from './rules.ts';
 
 export interface OutputParts {
   readonly turn: Turn;
@@ -63,6 +63,11 @@ interface Pending extends ResultContent, Cause {
 
 export const NOBODY: Origin = { kind: 'bridge', clientId: '', username: null, bridge: null };
 const NO_CAUSE: Cause = { origin: NOBODY, qos: 0, expiresAt: 0, promised: false, unrepeatable: true };
+
+/** The QoS of a stored result. A row of QoS 2 waits for its commit, so that no crash gives it a second job id. */
+export function resultQos({ qos, toTable }: RuleOptions): Qos {
+  return qos ?? (toTable === '' ? 1 : 2);
+}
 
 /** The time that a message has brought along; null if it has just come, or has waited somewhere for an unknown time. */
 export function broughtTime(input: Publication | null): ArrivalTime | null {

@@ -72,7 +72,9 @@ export class RunningRule {
         refusal: (publication, qos) => (parts.targets.mayRefuse() ? this.refusal(source, publication, qos) : null),
         receive: (publication, qos) => this.receive(source, publication, qos),
       };
-      const subscription: LocalSubscription = { topicFilter: source.filter, qos: 2, receiver, retainHandling: 2 };
+      const live: LocalSubscription = { topicFilter: source.filter, qos: 2, receiver, retainHandling: 2 };
+      const stored = { receive: this.retained.bind(this, source), done: () => {} };
+      const subscription: LocalSubscription = kind.takeRetained ? { ...live, retainHandling: 0, stored } : live;
       this.subscriptions.push(subscription);
       client.subscribe(subscription);
     }
@@ -117,6 +119,11 @@ export class RunningRule {
     if (chain === null) return;
     const provenance = this.parts.provenances.of(input, chain.names.length > 1);
     this.kind?.take({ source, input, qos, origin, chain, provenance }, input);
+  }
+
+  private retained(source: RuleSource, input: Publication, qos: Qos): void {
+    const chain = this.isFirst(source, input.topic) ? this.chainOf(NOBODY, input.topic) : null;
+    if (chain !== null) this.kind?.takeRetained?.({ source, input, qos, origin: NOBODY, chain, provenance: null });
   }
 
   private isFirst(source: RuleSource, topic: string): boolean {

@@ -32,6 +32,8 @@ export interface FillingRule {
   }[];
   /** It has windows of several topics, whose results have the same times. */
   readonly sumsTopics: boolean;
+  /** Adds the fields of the payload to one of its rows, for InfluxDB. Only for a rule that names no columns. */
+  readonly withFields?: (row: string) => string;
 }
 
 /** What rules need of the store. */
@@ -66,7 +68,7 @@ export interface RuleStatus {
   readonly matched: number;
   readonly passed: number;
   readonly dropped: Readonly<Record<string, number>>;
-  /** Columns that were left NULL by a failure; only for a rule with a table, `silent_for` or `window`. */
+  /** Columns that were left NULL by a failure; only for a rule with a table, or with results of its own. */
   readonly failedColumns?: number;
   readonly lastError: { readonly atMs: number; readonly topic: string; readonly text: string } | null;
   /** Only with `silent_for`: the topics that it watches, and how many of them are silent. */
@@ -75,6 +77,12 @@ export interface RuleStatus {
   /** Only with `window`: its series, and the readings for which `time` gave no usable time. */
   readonly series?: number;
   readonly untimed?: number;
+  /** Only with `every`: its groups, and the topics or items that it knows. */
+  readonly groups?: number;
+  readonly values?: number;
+  /** Only with `for`: the topics whose condition is true, with and without an alarm. */
+  readonly active?: number;
+  readonly waiting?: number;
 }
 
 /** A topic that a rule has reported as silent. */
@@ -104,6 +112,10 @@ export type RuleTrial = OneTrial & {
   readonly afterMs?: number;
   /** The payload of that alarm if `last` is null, as it is after a crash; absent if the rule does not use it. */
   readonly withoutLast?: Uint8Array;
+  /** With `for`: the result is the alarm that follows if the condition stays true for this long. */
+  readonly forMs?: number;
+  /** With `every`: the result is sent at this interval. */
+  readonly everyMs?: number;
 };
 
 export type OneTrial =

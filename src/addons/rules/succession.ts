@@ -12,6 +12,8 @@ import { copyRows, rulesWithRows, tableOf } from './silence-rows.ts';
 const NOTES = 'silent-rules';
 /** The rows of the rules that were removed by this many changes stay. */
 const KEPT_REMOVALS = 8;
+/** The spaces of an expression, and the texts in quotes within which they matter. */
+const SPACES = /("(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*')|\s+/g;
 
 interface RuleNote {
   readonly from: readonly string[];
@@ -62,6 +64,15 @@ function noteOf({ from, to, toNng, toWebhook, toTable }: RuleOptions): RuleNote 
 /** Whether a rule takes the place of one that has left the configuration. */
 export function succeeds(rule: RuleOptions, earlier: RuleOptions): boolean {
   return isHeir(noteOf(rule), noteOf(earlier));
+}
+
+/** Whether two rules have the same expressions in these keys, however they are spaced. */
+export function haveSame(
+  keys: readonly ('value' | 'each' | 'time' | 'where')[],
+  a: RuleOptions,
+  b: RuleOptions,
+): boolean {
+  return keys.every((key) => a[key].replace(SPACES, '$1') === b[key].replace(SPACES, '$1'));
 }
 
 function isHeir(note: RuleNote, earlier: RuleNote): boolean {

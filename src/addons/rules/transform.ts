@@ -9,9 +9,11 @@ import { jsonErrorAt, readJson } from '../../base/text/json-reader.ts';
 import {
   asSent,
   MISSING_MEMBER,
+  SPREAD,
   TIME,
   withoutClosingNul,
   writeFailedRow,
+  writeRowFields,
   writeRowTime,
   writeRowValue,
 } from '../../formats/row.ts';
@@ -102,6 +104,8 @@ export class Transform {
     item: null,
     silent: false,
     last: null,
+    active: false,
+    since: EPOCH,
   };
   private readonly keys: readonly string[];
   /** With `each`: the expressions that run for every item. */
@@ -129,7 +133,7 @@ export class Transform {
     this.keys = rule.set.map(([name]) => `${JSON.stringify(name)}:`);
     this.spreads = rule.set.some(([name]) => name === '*');
     const { names, options } = rule;
-    const fields = options.windowMs > 0 ? [] : rule.set.map(([, expression]) => expression);
+    const fields = options.windowMs > 0 || options.everyMs > 0 ? [] : rule.set.map(([, expression]) => expression);
     this.perItem = [rule.where, rule.changed, rule.observes, rule.value, rule.time, ...fields].filter(
       (one) => one !== null,
     );
@@ -229,7 +233,7 @@ export class Transform {
     return this.filter();
   }
 
-  /** What a window sums up of the message or item at hand; undefined: see `error`. */
+  /** What a window sums up, or `every` holds, of the message or item at hand; undefined: see `error`. */
   readingValue(): unknown {
     const { value, each, options } = this.rule;
     try {
@@ -269,12 +273,42 @@ export class Transform {
     return this.report(source, topic);
   }
 
+  /** As runAlarm(), for the report of `for`. `set` sees the message that was read last. */
+  runCondition(source: RuleSource, topic: string, active: boolean, sinceMs: number): TransformOutcome {
+    this.scope.active = active;
+    this.scope.since = new Date(sinceMs);
+    return this.report(source, topic);
+  }
+
+  /** As runAlarm(), for a sample of `every`, which is a JSON object. Does not set `topic`. */
+  runSample(topic: string, json: string): void {
+    const { scope, needs } = this;
+    if (this.rule.set.length === 0) {
+      this.write(json);
+      return;
+    }
+    if (needs.payload) scope.payload = jsonIn(Buffer.from(json), false);
+    if (needs.now) scope.now = new Date(this.now());
+    scope.rawPayload = json;
+    this.buildReport(topic);
+  }
+
+  /** The filled `to` for a topic and the key of an item; null if that is no topic. */
+  groupOf(source: RuleSource, topic: string, key: string): string | null {
+    this.scope.key = key;
+    return this.alarmTopic(source, topic);
+  }
+
   private report(source: RuleSource, topic: string): TransformOutcome {
+    const built = this.buildReport(topic);
+    return built === 'passed' ? this.fillTopic(source, topic) : built;
+  }
+
+  private buildReport(topic: string): TransformOutcome {
     this.scope.topic = topic;
     this.isUnparsed = false;
     this.failedColumns.length = 0;
-    const built = this.rule.options.toTable === '' ? this.build(NO_INPUT) : this.buildRow();
-    return built === 'passed' ? this.fillTopic(source, topic) : built;
+    return this.rule.options.toTable === '' ? this.build(NO_INPUT) : this.buildRow();
   }
 
   /** The topic of the reports about a watched topic; null if it has none. */
@@ -447,6 +481,7 @@ export class Transform {
   }
 
   private memberOf(column: string, expression: Expression, value: unknown): string {
+    if (column === SPREAD) return writeRowFields(fieldsOf(value));
     if (value instanceof Date && column.toLowerCase() === TIME) {
       const isNow = value === this.scope.now;
       if (isNow || expression.paths.some(([name]) => name !== 'now')) return writeRowTime(value, isNow);
@@ -533,7 +568,7 @@ function payloadOf({ buffer, payloadStart, payloadEnd }: RuleInput): Buffer {
  * Undefined if the payload is not JSON. An object or a list may end in the NUL of a device that is written in C.
  * @param anyMayEndInNul so may a number or a quoted text, which is otherwise plain text with its NUL
  */
-function jsonIn(bytes: Buffer, anyMayEndInNul: boolean): unknown {
+export function jsonIn(bytes: Buffer, anyMayEndInNul: boolean): unknown {
   const ascii = bytes.length <= SHORT_BYTES && isAscii(bytes);
   // JSON must be UTF-8; checking first is cheaper than parsing text with replacement characters.
   if (!ascii && !isUtf8(bytes)) return undefined;
@@ -579,12 +614,16 @@ function propertiesOf(properties: Properties | null): unknown {
   return all;
 }
 
-/** Adds an object's fields, serialized as JSON, to `before`. */
-function spreadInto(fields: Map<string, string>, value: unknown): void {
+/** Throws if the value is no object. */
+function fieldsOf(value: unknown): Iterable<readonly [unknown, unknown]> {
   if (typeof value !== 'object' || value === null || Array.isArray(value) || value instanceof Uint8Array)
     throw new Error(`the value must be an object, not ${kindOf(value)}`);
-  const entries: Iterable<readonly [unknown, unknown]> = value instanceof Map ? value : Object.entries(value);
-  for (const [key, item] of entries) fields.set(String(key), writeJson(item));
+  return value instanceof Map ? value : Object.entries(value);
+}
+
+/** Adds an object's fields, serialized as JSON, to `fields`. */
+function spreadInto(fields: Map<string, string>, value: unknown): void {
+  for (const [key, item] of fieldsOf(value)) fields.set(String(key), writeJson(item));
 }
 
 /** The JSON text of an object, without its closing brace. */

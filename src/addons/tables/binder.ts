@@ -21,6 +21,8 @@ export interface ParsedRow {
   readonly names: readonly string[];
   readonly values: readonly RowValue[];
   readonly sorts: readonly ValueSort[];
+  /** The members of SPREAD, which is then not among `names` (spread.ts). */
+  readonly spread?: Readonly<Record<string, unknown>>;
   /** The members whose NULL an expression has made of a word for a missing value. */
   readonly missing: readonly string[];
   /** Whether its time is the rule's `now`; null if it does not say. */

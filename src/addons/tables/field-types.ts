@@ -8,6 +8,7 @@
 import { createHash } from 'node:crypto';
 import { parseJson } from '../../base/text/json.ts';
 import type { StateTables } from '../../broker/broker.ts';
+import { SPREAD } from '../../formats/row.ts';
 import type { FillingRule } from '../rules/rules.ts';
 
 export const FIELDS_TABLE = 'table-fields:';
@@ -46,6 +47,10 @@ export class FieldTypes {
     this.table = FIELDS_TABLE + table;
     this.measurement = measurement;
     this.memory = memory;
+  }
+
+  get size(): number {
+    return this.fields.size;
   }
 
   beginBatch(): void {
@@ -101,7 +106,8 @@ export class FieldTypes {
 
   private digestOf(column: string): string {
     const all = (this.rules ?? []).flatMap(({ columns }) => columns);
-    const sources = new Set(all.flatMap(({ name, source }) => (name === column ? source : [])));
+    const filler = all.some(({ name }) => name === column) ? column : SPREAD;
+    const sources = new Set(all.flatMap(({ name, source }) => (name === filler ? source : [])));
     return createHash('sha256')
       .update(JSON.stringify([this.measurement, ...[...sources].sort()]))
       .digest('base64url');

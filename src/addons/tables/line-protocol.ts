@@ -10,6 +10,7 @@ import { RowError } from './database.ts';
 import type { FieldType, FieldTypes, FieldValue } from './field-types.ts';
 import { isDouble, textOf } from './fit.ts';
 import type { Notices } from './notices.ts';
+import { FieldSpreader } from './spread.ts';
 import { serialOf } from './times.ts';
 
 const NS_PER_MS = 1_000_000;
@@ -42,6 +43,7 @@ export class LineEncoder {
   private readonly tags: readonly string[];
   private readonly types: FieldTypes;
   private readonly notices: Notices;
+  private readonly spreader: FieldSpreader;
   private shape: LineShape = { names: [], tags: [], fields: [], time: -1, topic: -1 };
 
   constructor(measurement: string, tags: readonly string[], types: FieldTypes, notices: Notices) {
@@ -49,10 +51,12 @@ export class LineEncoder {
     this.tags = tags;
     this.types = types;
     this.notices = notices;
+    this.spreader = new FieldSpreader(tags, types, notices);
   }
 
   /** null if the row has no field. Throws RowError if its time is none. */
-  lineOf(row: ParsedRow): string | null {
+  lineOf(given: ParsedRow): string | null {
+    const row = this.spreader.spread(given);
     const { names, values } = row;
     const shape = this.shapeOf(names);
     const time = nanosecondsOf(row, shape.time);

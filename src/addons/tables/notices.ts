@@ -1,7 +1,7 @@
 // What a table's writer has for the log. It may run in a thread, so its notices travel with its next outcome.
 
 type NoticeName =
-  'CREATED' | 'COLUMN' | 'REPEATS' | 'ROUNDED' | 'MIXED' | 'KEEP' | 'READERS' | 'EMPTY' | 'OLDER' | 'BESIDE';
+  'CREATED' | 'COLUMN' | 'REPEATS' | 'ROUNDED' | 'MIXED' | 'KEEP' | 'READERS' | 'EMPTY' | 'OLDER' | 'BESIDE' | 'FIELDS';
 
 export interface TableNotice {
   readonly id: `TAB-${NoticeName}`;

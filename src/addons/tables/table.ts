@@ -119,9 +119,7 @@ export class RunningTable implements RuleTarget {
 
   /** The payload is a row (formats/row.ts). It is a record of what has happened, so it does not expire. */
   take(result: Publication, arrived: ArrivalTime | null): void {
-    const payload = Buffer.from(result.payload());
-    const tagged = this.lacksTopic(result) ? Buffer.from(withTopicTag(payload.toString(), result.topic)) : payload;
-    const row = new Message(result.topic, tagged, result.qos, false, null, 0, result.origin);
+    const row = new Message(result.topic, this.rowOf(result), result.qos, false, null, 0, result.origin);
     this.sink.take(result, row, this.times.labelOf(result, arrived), result.promised);
   }
 
@@ -130,13 +128,18 @@ export class RunningTable implements RuleTarget {
     if (this.queue.user === null) this.queue.resetCarry();
   }
 
-  /** Whether the point would overwrite those that the same window has for other topics. */
-  private lacksTopic({ origin }: Publication): boolean {
-    const { server, tags } = this.settings;
-    const rule = server === 'influx' ? this.parts.ruleNamed(origin.clientId.slice('rule:'.length)) : undefined;
-    return (
-      rule?.sumsTopics === true && !rule.columns.some(({ name, readsTopic }) => readsTopic && tags?.includes(name))
-    );
+  /** A copy of the row, with what only a point of InfluxDB gets. */
+  private rowOf(result: Publication): Buffer {
+    const payload = Buffer.from(result.payload());
+    if (this.settings.server !== 'influx') return payload;
+    const rule = this.parts.ruleNamed(result.origin.clientId.slice('rule:'.length));
+    if (rule?.withFields !== undefined) return Buffer.from(rule.withFields(payload.toString()));
+    return rule && this.lacksTopic(rule) ? Buffer.from(withTopicTag(payload.toString(), result.topic)) : payload;
+  }
+
+  /** Whether its points would overwrite those that the same window has for other topics. */
+  private lacksTopic({ sumsTopics, columns }: FillingRule): boolean {
+    return sumsTopics && !columns.some(({ name, readsTopic }) => readsTopic && this.settings.tags?.includes(name));
   }
 
   private dropped(reason: QueueDrop, rows: number): void {

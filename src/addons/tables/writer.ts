@@ -6,7 +6,7 @@
 // the repeat. A table with a `key` needs neither (newest.ts).
 import { errorText } from '../../base/errors.ts';
 import { isRecord } from '../../base/text/json.ts';
-import { parseRow, readRowValue, TIME } from '../../formats/row.ts';
+import { parseRow, readRowValue, splitRow, TIME } from '../../formats/row.ts';
 import type { FailureHints } from '../../queue/delivery.ts';
 import { type ColumnWatch, type ParsedRow, RowBinder } from './binder.ts';
 import { RowError, type TableDatabase, type TableLayout } from './database.ts';
@@ -288,7 +288,7 @@ export function parseBatch({ rows, jobIds, timesMs, shownMs, outdated, nowMs }: 
   const refused = new Map<number, string>();
   const open = rows.map((text, i): ParsedRow | null => {
     try {
-      const members = parseRow(text);
+      const [members, spread] = splitRow(parseRow(text));
       const [names, values] = [Object.keys(members), Object.values(members).map(readRowValue)];
       const sorts = values.map((value, at) => sortOf(value, typeof members[names[at]] === 'object'));
       const isMissing = (name: string, at: number): boolean => values[at] === null && members[name] !== null;
@@ -300,6 +300,7 @@ export function parseBatch({ rows, jobIds, timesMs, shownMs, outdated, nowMs }: 
         names,
         values,
         sorts,
+        spread,
         missing: names.filter(isMissing),
         isNow: isRecord(time) && typeof time.now === 'boolean' ? time.now : null,
         outdated: outdated?.[i] ?? null,

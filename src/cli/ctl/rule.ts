@@ -59,6 +59,16 @@ const WINDOW_COUNTS: readonly Column<RuleStatusJson>[] = [
   column('NO TIME', 'untimed', true),
 ];
 
+const HELD_COUNTS: readonly Column<RuleStatusJson>[] = [
+  column('GROUPS', 'groups', true),
+  column('VALUES', 'values', true),
+];
+
+const ALARM_COUNTS: readonly Column<RuleStatusJson>[] = [
+  column('WAITING', 'waiting', true),
+  column('ACTIVE', 'active', true),
+];
+
 const SILENT_COLUMNS: readonly Column<SilentTopicJson>[] = [
   column('TOPIC', 'topic'),
   { title: 'LAST MESSAGE', value: ({ last }) => last ?? 'unknown' },
@@ -73,20 +83,21 @@ const ITEM_COLUMNS: readonly Column<ItemOutcomeJson>[] = [
 
 async function list(work: Work): Promise<void> {
   const { data } = await work.call('GET /rules');
-  const isWatching = data.some(({ watched }) => watched !== undefined);
-  const hasWindows = data.some(({ series }) => series !== undefined);
-  show(
-    work,
-    data,
-    COLUMNS.toSpliced(-1, 0, ...(isWatching ? [SILENT_COUNT] : []), ...(hasWindows ? WINDOW_COUNTS : [])),
-  );
+  const ofKinds = { watched: [SILENT_COUNT], series: WINDOW_COUNTS, groups: HELD_COUNTS, active: ALARM_COUNTS };
+  const used = Object.entries(ofKinds).filter(([field]) => data.some((rule) => field in rule));
+  show(work, data, COLUMNS.toSpliced(-1, 0, ...used.flatMap(([, columns]) => columns)));
 }
 
 function trialText(trial: Partial<LiveOutcomeJson>): string {
-  const { payload_base64: _, from, items, after_ms: afterMs, without_last: withoutLast, ...fields } = trial;
+  const { payload_base64: _, from, items, after_ms: afterMs, without_last: withoutLast, ...rest } = trial;
+  const { for_ms: forMs, every_ms: everyMs, ...fields } = rest;
   const source = from === undefined ? [] : [['from', `${from.topic} ${from.payload ?? ''}`] as const];
   if (items !== undefined) return (from === undefined ? '' : facts(source)) + table(ITEM_COLUMNS, items);
-  const when = afterMs === undefined ? [] : [['sent', `after ${formatDuration(afterMs)} of silence`] as const];
+  const when = [
+    afterMs && `after ${formatDuration(afterMs)} of silence`,
+    forMs && `once where has been true for ${formatDuration(forMs)}`,
+    everyMs && `every ${formatDuration(everyMs)}`,
+  ].flatMap((text) => (text ? [['sent', text] as const] : []));
   const { outcome, table: name, payload: row, reason } = fields;
   const shown = name === undefined ? fields : { outcome, table: name, row, ...(reason ? { null: reason } : {}) };
   const crashed = withoutLast === undefined ? [] : [['after a crash', withoutLast] as const];
@@ -121,10 +132,15 @@ export function addRuleCommands(ctl: Command, add: Adder): void {
   add<ListOptions>(rule, 'silent <name>', 'the silent topics of a rule with silent_for', (work, { limit }, [name]) =>
     showPages(work, (page) => work.call('GET /rules/{name}/silent', { name, ...page }), SILENT_COLUMNS, limit),
   ).option(...LIMIT_OPTION, 100_000);
-  add(rule, 'forget <name> <topic>', 'stop watching a topic until its next message', async (work, _, [name, topic]) => {
-    await work.call('DELETE /rules/{name}/silent/{topic}', { name, topic });
-    say(work, { name, topic, forgotten: true }, 'forgotten\n');
-  });
+  add(
+    rule,
+    'forget <name> <topic>',
+    'forget a watched topic, an alarm or a group of every, until its next message',
+    async (work, _, [name, topic]) => {
+      await work.call('DELETE /rules/{name}/silent/{topic}', { name, topic });
+      say(work, { name, topic, forgotten: true }, 'forgotten\n');
+    },
+  );
   const put = add<KeepOptions>(
     rule,
     'put <name> <file>',

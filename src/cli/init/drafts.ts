@@ -5,6 +5,7 @@ export type DraftKind =
   | 'local'
   | 'database'
   | 'meters'
+  | 'shifts'
   | 'worker'
   | 'camera'
   | 'ekuiper'
@@ -171,6 +172,70 @@ rules.too_high {
   where   = "payload.mean > 2000"
   changed = "payload.mean > 2000"
   to      = "alarm/{1}/power"
+}
+
+log { level = info }
+`;
+
+const SHIFTS = `# Machines that publish only changes: the figures of each shift go to a central broker and InfluxDB,
+# and an alarm fires when one runs hot. Shifts are in this machine's time zone. See docs/guides/shifts.md.
+${HEAD}
+listeners.tcp { bind = "127.0.0.1:1883" }
+${STORE}${CONSOLE}
+# Every ten seconds, now/m01 gets the last values of line/m01/state, line/m01/temp and line/m01/parts.
+rules.machines { from = ["line/+/+"], every = 10s, hold = 0, to = "now/{1}" }
+
+# For each shift, the minutes in each state. Six samples are one minute.
+rules.minutes {
+  from   = ["now/+"]
+  each   = "has(payload.state) ? {string(payload.state): 1} : {}"
+  window = ["06:00", "14:00", "22:00"]
+  set    = { time = "start", value = "round(count / 6.0, 2)" }
+  to     = "shift/{1}/minutes_{key}"
+}
+# The parts that were made, also if the counter is reset.
+rules.parts {
+  from   = ["now/+"]
+  where  = "has(payload.parts)"
+  value  = "payload.parts"
+  window = ["06:00", "14:00", "22:00"]
+  set    = { time = "start", value = "increase" }
+  to     = "shift/{1}/parts"
+}
+# The mean temperature.
+rules.temp {
+  from   = ["now/+"]
+  where  = "has(payload.temp)"
+  value  = "payload.temp"
+  window = ["06:00", "14:00", "22:00"]
+  set    = { time = "start", value = "round(mean, 2)" }
+  to     = "shift/{1}/temp"
+}
+
+# One alarm when a machine has run hot for a minute, and one when that ends.
+rules.hot {
+  from  = ["now/+"]
+  where = "payload.state == 'run' && payload.temp > 80"
+  for   = 1m
+  to    = "alarm/{1}"
+}
+
+# The figures and the alarms leave this machine. While the uplink is down, they wait in the store.
+bridges.mqtt.central {
+  server   = "tls+mqtt-tcp://broker.example.org:8883"
+  clientid = "line-1"
+  forwards = [
+    { local_topic = "shift/#", remote_topic = "plants/line-1/shift/#", qos = 1 }
+    { local_topic = "alarm/#", remote_topic = "plants/line-1/alarm/#", qos = 1 }
+  ]
+}
+
+# InfluxDB gets one point for each machine and shift, whose fields are named by the last level of the topic.
+tables.shifts { url = "http://127.0.0.1:8086/write?db=plant", tags = ["machine"] }
+rules.influx {
+  from = ["shift/+/+"]
+  set { machine = "topic.split('/')[1]", time = "payload.time", "*" = "{topic.split('/')[2]: payload.value}" }
+  to_table = shifts
 }
 
 log { level = info }
@@ -507,6 +572,12 @@ export const DRAFTS: Readonly<Record<DraftKind, StarterConfig>> = {
     text: METERS,
     server: 'tls+mqtt-tcp://broker.example.org:8883',
     next: ['in FILE: server, clientid, the url of InfluxDB, topics and fields: docs/guides/meters.md', ...CHECKED],
+  },
+  shifts: {
+    about: 'machines that publish changes: the figures of each shift, and an alarm',
+    text: SHIFTS,
+    server: 'tls+mqtt-tcp://broker.example.org:8883',
+    next: ['in FILE: server, clientid, the url of InfluxDB, topics and shifts: docs/guides/shifts.md', ...CHECKED],
   },
   worker: {
     about: 'MQTT with workers of your own, which lose no message',

@@ -7,7 +7,7 @@ import { targetsOf } from '../../base/receivers.ts';
 import { MOST_VALUES } from '../../base/text/json.ts';
 import { PHRASES } from '../../base/text/phrases.ts';
 import { checkEffects } from '../effects.ts';
-import type { RuleConfig } from '../rules.ts';
+import type { RuleConfig, Shifts } from '../rules.ts';
 import { effective } from '../schema/effective.ts';
 import type { ValueOf } from '../schema/key.ts';
 import { type CheckedRules, DAY_MS, REPUB, REPUB_SERVER, RULE } from '../schema/rules.ts';
@@ -17,6 +17,8 @@ import { readSql } from '../text/rule-sql.ts';
 import { checkRowRule, mergesItems } from './tables.ts';
 
 const MIN_WINDOW_MS = 1000;
+const MIN_EVERY_MS = 100;
+const MINUTE_MS = 60_000;
 
 /** Whether a connection to this loopback address reaches the gateway's own broker. */
 type OwnAddressTest = (server: BrokerUrl) => boolean;
@@ -50,11 +52,15 @@ export function* looseEnds(
 
 /** Builds one rules.<name>; also used for REST input. */
 export function buildRule(name: string, block: ValueOf<typeof RULE>, sink: Sink): RuleConfig {
-  const rule = effective(RULE, block);
+  const { window } = block;
+  const keys = effective(RULE, block);
+  const rule = { ...keys, ...(typeof window === 'number' ? { windowMs: window } : shiftsOf(window, block, sink)) };
   if (rule.toTable !== '') checkRowRule(block, sink);
   else if (rule.to === '' && targetsOf(rule).length === 0) sink.refuse(block, 'to', PHRASES.needsTarget);
   checkKind(rule, block, sink);
   if (rule.windowMs > 0) checkWindow(rule, block, sink);
+  else if (rule.everyMs > 0) checkEvery(rule, block, sink);
+  else if (rule.forMs > 0) checkFor(rule, block, sink);
   const fields = block.set.map(([field]) => field);
   if (rule.to !== '' && !/\{(?:key|item)/.test(rule.to) && mergesItems(block, fields))
     sink.refuse(block, 'to', 'the results of the items could not be told apart; add {key}, or put key into set');
@@ -86,24 +92,60 @@ function checkKind(
     sink.refuse(block, 'to', `${field} cannot be used with silent_for, because a silent topic has no message`);
 }
 
-/** Refuses a length that does not fit into a day, and the keys that need single messages. */
-function checkWindow(
-  rule: Pick<RuleConfig, 'windowMs' | 'silentForMs' | 'throttleMs' | 'changed' | 'to'>,
-  block: object,
-  sink: Sink,
-): void {
-  if (rule.windowMs < MIN_WINDOW_MS || DAY_MS % rule.windowMs !== 0)
+function shiftsOf(starts: readonly string[], block: object, sink: Sink): { windowMs: number; shifts: Shifts } {
+  // A start that could not be read is undefined, and has been reported.
+  const times = starts.filter(Boolean).map((start) => start.split(':').map(Number));
+  const minutes = times.map(([hour, minute]) => hour * 60 + minute).sort((a, b) => a - b);
+  if (new Set(minutes).size < minutes.length) sink.refuse(block, 'window', 'has the same time twice');
+  const lengths = minutes.map((start, i) => (minutes[i + 1] ?? minutes[0] + DAY_MS / MINUTE_MS) - start);
+  const zone = Intl.DateTimeFormat().resolvedOptions().timeZone;
+  return { windowMs: Math.max(1, ...lengths) * MINUTE_MS, shifts: { minutes, zone } };
+}
+
+type RuleKeys = Omit<RuleConfig, 'name' | 'places' | 'source'>;
+
+/** Refuses a second kind, and the keys that need single messages. */
+function checkAlone(own: 'window' | 'every' | 'for', rule: RuleKeys, block: object, sink: Sink): void {
+  const { everyMs, forMs, silentForMs, throttleMs, changed } = rule;
+  const others = { every: everyMs, for: forMs, silent_for: silentForMs, throttle: throttleMs, changed };
+  for (const [key, value] of Object.entries(others))
+    if (value && key !== own)
+      sink.refuse(block, key, `cannot be used with ${own}; put it into a second rule that reads the results`);
+}
+
+function checkEvery(rule: RuleKeys, block: object, sink: Sink): void {
+  if (rule.everyMs < MIN_EVERY_MS) sink.refuse(block, 'every', `must be at least ${MIN_EVERY_MS}ms`);
+  if (rule.holdMs === null)
+    sink.refuse(block, 'hold', 'is missing: say how long a value counts, as in 5m, or write 0 for until the next one');
+  if (rule.time !== '') sink.refuse(block, 'time', 'cannot be used with every, which holds the value that came last');
+  checkAlone('every', rule, block, sink);
+  checkNoFields('every', rule, block, sink);
+}
+
+function checkFor(rule: RuleKeys, block: object, sink: Sink): void {
+  if (rule.where === '') sink.refuse(block, 'where', 'is missing: for needs a condition');
+  if (rule.each !== '')
+    sink.refuse(block, 'each', 'cannot be used with for; split in one rule, and watch its results in another');
+  checkAlone('for', rule, block, sink);
+  checkNoFields('for', rule, block, sink);
+}
+
+function checkWindow(rule: RuleKeys, block: object, sink: Sink): void {
+  if (rule.shifts === undefined && (rule.windowMs < MIN_WINDOW_MS || DAY_MS % rule.windowMs !== 0))
     sink.refuse(block, 'window', 'must be at least 1s and divide a day, as 10s, 1m, 15m, 1h and 1d do');
-  const others = { silent_for: rule.silentForMs > 0, throttle: rule.throttleMs > 0, changed: rule.changed !== '' };
-  for (const [key, isSet] of Object.entries(others))
-    if (isSet) sink.refuse(block, key, 'cannot be used with window; put it into a second rule that reads the results');
+  checkAlone('window', rule, block, sink);
+  checkNoFields('window', rule, block, sink);
+}
+
+/** Refuses the placeholders of `to` that need a single message. */
+function checkNoFields(own: string, rule: RuleKeys, block: object, sink: Sink): void {
   const [field, kind, path] = /\{(json|item):([^{}]+)\}/.exec(rule.to) ?? [];
   const advice =
     kind === 'json'
       ? `give each device a topic first, in a rule with to = "device/${field}", and read "device/+" here`
       : `name the items with each = "keyBy(..., '${path}')", and write {key}`;
   if (field !== undefined)
-    sink.refuse(block, 'to', `${field} cannot be used with window, whose result stands for many messages; ${advice}`);
+    sink.refuse(block, 'to', `${field} cannot be used with ${own}, whose result stands for many messages; ${advice}`);
 }
 
 /** Refuses what can give no item, and what only looks like a placeholder of an item. */
@@ -165,6 +207,9 @@ const DEFAULTS = {
   retain: false,
   each: '',
   silentForMs: 0,
+  forMs: 0,
+  everyMs: 0,
+  holdMs: null,
   windowMs: 0,
   value: '',
   time: '',

@@ -2,7 +2,7 @@
 import { resolve } from 'node:path';
 import { databaseServerOf } from '../../base/net/database-url.ts';
 import { isInfluxUrl } from '../../base/net/influx-url.ts';
-import { JOB_ID, ROW_ID, TIME } from '../../formats/row.ts';
+import { JOB_ID, ROW_ID, SPREAD, TIME } from '../../formats/row.ts';
 import type { TableConfig } from '../rules.ts';
 import { effective } from '../schema/effective.ts';
 import type { ValueOf } from '../schema/key.ts';
@@ -56,9 +56,20 @@ function checkTarget(rule: RuleBlock, tables: readonly TableConfig[], sink: Sink
     const advice = close === null ? `add the block tables.${rule.to_table}` : `did you mean "${close}"?`;
     sink.refuse(rule, 'to_table', `there is no such table; ${advice}`);
   }
+  const spread = table === undefined ? null : spreadProblem(rule.set, table);
+  if (spread !== null) sink.refuse(rule, 'set', spread);
   for (const [column] of table?.server === 'postgres' ? rule.set : [])
     if (POSTGRES_COLUMNS.includes(column))
       sink.refuse(rule, 'set', `the column ${column} belongs to PostgreSQL itself; choose another name`);
+}
+
+/** Why this `set` cannot fill the table; null if it can. */
+export function spreadProblem(set: RuleBlock['set'], { server }: TableConfig): string | null {
+  if (server === 'influx' || set.every(([name]) => name !== SPREAD)) return null;
+  return (
+    '"*" cannot fill an SQL table, since a device must not change its columns; ' +
+    'name each column, or write each = "flatten(payload)" without set, which gives a row for each field'
+  );
 }
 
 function buildTable(name: string, block: TableBlock, taken: readonly string[], sink: Sink): TableConfig {
@@ -98,7 +109,7 @@ function checkKey(block: TableBlock, rules: readonly RuleBlock[], sink: Sink): v
   for (const rule of rules) if (mergesItems(rule, key)) sink.refuse(block, 'key', MERGED_ITEMS);
   // A device's time is nearly always older than the last arrival.
   const isTimed = (rule: RuleBlock): boolean =>
-    rule.window > 0 || rule.set.some(([name]) => name.toLowerCase() === TIME);
+    rule.window !== 0 || rule.set.some(([name]) => name.toLowerCase() === TIME);
   const lower = (names: readonly string[]): string[] => names.map((name) => name.toLowerCase());
   const timed = lower(rules.filter(isTimed).flatMap(columnsOf)).filter((name) => !lower(key).includes(name));
   for (const rule of rules)
@@ -152,12 +163,17 @@ function columnsOf({ set }: RuleBlock): readonly string[] {
   return set.length === 0 ? DEFAULT_COLUMNS : set.map(([name]) => name);
 }
 
-/** Refuses what a rule with `to_table` cannot do. */
+/** Refuses what a rule with `to_table` cannot do. With `every`, `to` names the groups. */
 export function checkRowRule(block: RuleBlock, sink: Sink): void {
-  const others = { to: block.to !== '', to_nng: block.to_nng !== '', to_webhook: block.to_webhook };
+  const others = {
+    to: block.to !== '' && block.every === 0,
+    to_nng: block.to_nng !== '',
+    to_webhook: block.to_webhook,
+  };
   for (const [key, isSet] of Object.entries(others))
     if (isSet) sink.refuse(block, key, 'cannot be combined with to_table; add a second rule for it');
-  for (const problem of columnProblems(block.set.map(([column]) => column))) sink.refuse(block, 'set', problem);
+  const columns = block.set.map(([column]) => column).filter((column) => column !== SPREAD);
+  for (const problem of columnProblems(columns)) sink.refuse(block, 'set', problem);
 }
 
 function columnProblems(columns: readonly string[]): string[] {
@@ -171,7 +187,7 @@ function columnProblems(columns: readonly string[]): string[] {
 
 function columnProblem(column: string, seen: ReadonlySet<string>): string | null {
   const lower = column.toLowerCase();
-  if (column === '*') return '"*" cannot fill a table, since a device must not change its columns; name each column';
+  if (column === SPREAD) return '"*" is not the name of a column';
   if (lower === JOB_ID || lower === ROW_ID) return `the column ${lower} is filled by the gateway; choose another name`;
   if (column === FORBIDDEN_KEY) return `${column} cannot be the name of a column`;
   if (seen.has(lower)) return `the column "${column}" is there twice, since databases ignore the case of its name`;

@@ -18,13 +18,44 @@ import { ALWAYS, anyOf, type Condition, hasFields, isSet, isUnset, never } from 
 export const DAY_MS = 86_400_000;
 export const REPUB_SERVER = 'mqtt-tcp://localhost:1883';
 
-export type RuleKindName = 'messages' | 'alarms' | 'windows';
+export type RuleKindName = 'messages' | 'alarms' | 'windows' | 'samples' | 'conditions';
 
-/** What a rule sends. */
-export function kindOfRule(rule: Readonly<Partial<Record<'windowMs' | 'silentForMs', number>>>): RuleKindName {
+/** What a rule sends. The stored options of a rule may lack keys. */
+export function kindOfRule(
+  rule: Readonly<Partial<Record<'windowMs' | 'everyMs' | 'forMs' | 'silentForMs', number>>>,
+): RuleKindName {
   if (rule.windowMs) return 'windows';
+  if (rule.everyMs) return 'samples';
+  if (rule.forMs) return 'conditions';
   return rule.silentForMs ? 'alarms' : 'messages';
 }
+
+const WINDOW_LENGTH = duration({
+  default: '0',
+  max: DAY_MS,
+  text:
+    'Send one summary of each topic or item for every window of this length, and no single messages. ' +
+    'It must divide a day. 1d is the local day. A list of local times, such as ["06:00", "14:00", "22:00"], ' +
+    'gives shifts that begin at those times. 0 = off.',
+  when: ALWAYS,
+});
+
+const SHIFT_STARTS = list(
+  text({
+    text: 'The start of a shift.',
+    check: (time) => (/^(?:[01]?\d|2[0-3]):[0-5]\d$/.test(time) ? null : 'a time from "00:00" to "23:59" expected'),
+  }),
+  { min: 1, text: 'The starts of the shifts.' },
+);
+
+/** Milliseconds, or the starts of shifts. buildRule() gives the two their own names. */
+const WINDOW: Key<number | readonly string[]> = {
+  doc: { ...WINDOW_LENGTH.doc, type: 'duration | list of times' },
+  inside: null,
+  read: (node, path, sink) => (node.kind === 'list' ? SHIFT_STARTS : WINDOW_LENGTH).read(node, path, sink),
+  missing: () => 0,
+  show: (value) => (typeof value === 'number' ? value : [...value]),
+};
 
 function checkFrom(filter: string): string | null {
   if (filter.startsWith('nng:')) return filter === 'nng:' ? 'the name of a bridge is missing after nng:' : null;
@@ -67,20 +98,32 @@ export const RULE = block(
       text: 'Forward nothing, but report each topic that has had no message for this time. 0 = off.',
       when: ALWAYS,
     }),
-    window: duration({
+    for: duration({
       default: '0',
-      max: DAY_MS,
-      text:
-        'Send one summary of each topic or item for every window of this length, and no single messages. ' +
-        'It must divide a day. 1d is the local day. 0 = off.',
+      max: MAX_KEEP_MS,
+      text: 'Forward nothing, but report when where has been true for a topic for this time, and when that ends. 0 = off.',
       when: ALWAYS,
     }),
+    every: duration({
+      default: '0',
+      max: DAY_MS,
+      text: 'Send the last values of all topics with the same to at this interval, and no single messages. 0 = off.',
+      when: ALWAYS,
+    }),
+    hold: duration({
+      default: null,
+      max: MAX_KEEP_MS,
+      text: 'How long a value counts without a new message. 0 = until the next one. Required with every.',
+      example: '5m',
+      when: isSet('every'),
+    }),
+    window: WINDOW,
     value: text({
       default: '',
-      text: 'CEL expression for the number that a window sums up. Empty = the item, or the payload.',
+      text: 'CEL expression for the number that a window sums up, or the value that every holds. Empty = the item, or the payload.',
       example: 'payload.temp',
       notation: OWN_LANGUAGE,
-      when: isSet('window'),
+      when: isSet('window', 'every'),
     }),
     time: text({
       default: '',
@@ -170,7 +213,7 @@ export const RULE = block(
     }),
     qos: digit([0, 1, 2], {
       default: null,
-      text: 'QoS of the result. Absent = that of the message, or 1 with silent_for or window.',
+      text: 'QoS of the result. Absent = that of the message, or 1 with silent_for, for, every or window.',
       example: 1,
       when: ALWAYS,
     }),

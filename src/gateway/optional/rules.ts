@@ -18,6 +18,7 @@ import type { TargetKind } from '../../base/receivers.ts';
 import type { Taps } from '../../bridge/nng/taps.ts';
 import type { Engine } from '../../broker/broker.ts';
 import { looseEnds } from '../../config/build/rules.ts';
+import { spreadProblem } from '../../config/build/tables.ts';
 import type { Config, Loaded } from '../../config/config.ts';
 import { type DocumentProblem, readRule, ruleDocument } from '../../config/documents.ts';
 import { valueAt } from '../../config/keep.ts';
@@ -163,9 +164,13 @@ export class RulesControl implements RuleControl, Part {
     const read = readRule(name, document as Tree);
     if (!read.ok) return { ok: false, why: 'invalid', problems: read.problems };
     const problems: RuleProblem[] = (await this.load()).check([optionsOf(read.value)]);
-    const { enable, toTable } = read.value;
-    if (enable && toTable !== '' && !this.parts.editor.loaded.config.tables.some((table) => table.name === toTable))
-      problems.push({ key: 'to_table', text: 'there is no such table' });
+    const { enable, toTable, set } = read.value;
+    if (enable && toTable !== '') {
+      const table = this.parts.editor.loaded.config.tables.find((one) => one.name === toTable);
+      const spread = table === undefined ? null : spreadProblem(set, table);
+      if (table === undefined) problems.push({ key: 'to_table', text: 'there is no such table' });
+      if (spread !== null) problems.push({ key: 'set', text: spread });
+    }
     if (problems.length > 0) return { ...wrong(problems), why: 'invalid' };
     return this.parts.editor.edit(`rule ${name} changed`, keep, caution, ({ config: { bridges, webhook } }) => {
       const ends = looseEnds(read.value, (type, own) => bridges.nng[type].some((one) => one.name === own), !!webhook);

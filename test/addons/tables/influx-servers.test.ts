@@ -50,6 +50,41 @@ describe.skipIf(!hasInflux)('a table (needs influxd)', () => {
   const stored = async (table: string): Promise<number[]> =>
     (await influx.query(`SELECT n FROM ${table}`)).map(({ n }) => Number(n));
 
+  const pointsOf = async (table: string): Promise<object[]> =>
+    (await influx.query(`SELECT * FROM ${table}`)).map(({ time: _, ...fields }) =>
+      Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== null)),
+    );
+
+  it('spreads every field of "*", and renames those whose names are taken or reserved', async () => {
+    await use('spread', `id = "'d'", n = "payload.n * 2", "*" = "flatten(payload)"`, 'tags = ["id"]');
+    const awkward = { Time: 'noon', time: 1, time_field: 2, id: 3, _field: 4, '': 5, 'a"\\\n': 6, 'x y,z=': 7 };
+    await send('spread', [{ n: 1, E: { P: 1.5, on: true }, E_P: '8', none: null, ...awkward }]);
+    expect(await pointsOf('spread')).toEqual([
+      {
+        ...{ id: 'd', n: 2, E_P: 1.5, E_on: true, E_P_field: 8, Time_field: 'noon', time_field2: 1, time_field: 2 },
+        ...{ id_field: 3, field_field: 4, field: 5, a___: 6, 'x y,z=': 7 },
+      },
+    ]);
+  });
+
+  it('spreads a JSON object into the point of a rule without set', async () => {
+    await bench.use(tableConf('whole', `url = "${influx.url}", tags = []`, 'n = "1"').replace(/set =? ?\{.*?\},?/, ''));
+    const payloads = ['{"a":{"b":1},"payload":2,"topic":3}', '[1]', 'on'];
+    await bench.send('whole', payloads);
+    await bench.drained('whole');
+    const [first, ...others] = payloads.map((payload) => ({ topic: expect.any(String), payload }));
+    expect(await pointsOf('whole')).toEqual([{ ...first, a_b: 1, payload_field: 2, topic_field: 3 }, ...others]);
+  });
+
+  it('spreads no more than 10,000 names, and keeps the other values as JSON', async () => {
+    await use('many', '"*" = "payload"');
+    await send('many', [Object.fromEntries(numbers(0, 10_000).map((n) => [`f${n}`, n])), { f1: -1, more: 5 }]);
+    expect(await influx.query('SELECT f1, other_fields FROM many')).toMatchObject([
+      { f1: 1, other_fields: null },
+      { f1: -1, other_fields: '{"more":5}' },
+    ]);
+  });
+
   it.each(['', ', time = now'])('gives each reading of a burst its own point, in order%s', async (time) => {
     const table = `burst${time.length}`;
     await use(table, `n = "payload.n"${time}`);

@@ -11,13 +11,12 @@ import { type Log, limitLog } from '../../../base/log/log.ts';
 import type { Cell } from '../../../base/metrics.ts';
 import { brief } from '../../../base/text/brief.ts';
 import type { Origin, Publication } from '../../../mqtt/message.ts';
-import type { Qos } from '../../../mqtt/packet.ts';
 import { type CompiledRule, sourceFor } from '../compiler.ts';
 import { type ItemCount, keyIn, topicIn } from '../items.ts';
 import type { KindContext, KindParts, RuleKind, RuleMessage } from '../kind.ts';
 import { RULE_METRICS } from '../metrics.ts';
 import { BATCH_RESULTS } from '../outbox.ts';
-import { broughtTime, NOBODY, type ResultContent } from '../output.ts';
+import { broughtTime, NOBODY, type ResultContent, resultQos } from '../output.ts';
 import { isRetainedAgain } from '../repeats.ts';
 import type { RuleOptions, RuleStatus } from '../rules.ts';
 import { samplesOf } from '../samples.ts';
@@ -29,6 +28,7 @@ import { publisherNumber, SeriesEviction } from './eviction.ts';
 import { place } from './placement.ts';
 import { ReadingFinder, type SeriesReading } from './readings.ts';
 import type { SeriesTable } from './series.ts';
+import { ShiftCalendar } from './shifts.ts';
 import { type TimeoutUser, WindowTimeouts } from './timeouts.ts';
 import {
   AHEAD_MS,
@@ -51,11 +51,6 @@ const JUMP_LOG_MS = 1000;
 /** With `time`, the window in which an outage begins waits at least this long for the device's buffer. */
 const BUFFER_WAIT_MS = 3_600_000;
 
-/** The QoS of a result. A row of QoS 2 waits for its commit, so that no crash gives it a second job id. */
-export function resultQos({ qos, toTable }: RuleOptions): Qos {
-  return qos ?? (toTable === '' ? 1 : 2);
-}
-
 /** Leaves the result of a window in `transform`. */
 export function makeResult(
   rule: CompiledRule,
@@ -72,6 +67,7 @@ export class WindowRunner implements RuleKind, TimeoutUser, WindowRule {
   readonly needsProvenance = true;
   readonly series: SeriesTable;
   readonly lengthMs: number;
+  readonly shifts?: ShiftCalendar;
   readonly hasTime: boolean;
   readonly options: RuleOptions;
   private readonly context: KindContext;
@@ -101,6 +97,7 @@ export class WindowRunner implements RuleKind, TimeoutUser, WindowRule {
       parts.metrics.cell(RULE_METRICS[name], { rule: options.name });
     this.series = series;
     this.lengthMs = options.windowMs;
+    this.shifts = options.shifts && new ShiftCalendar(options.shifts);
     this.hasTime = options.time !== '';
     this.options = options;
     this.context = context;
@@ -225,10 +222,10 @@ export class WindowRunner implements RuleKind, TimeoutUser, WindowRule {
   /** Sends the open windows of these series as they are, and forgets the series. */
   retire(isGone: (topic: string) => boolean): void {
     const { series } = this;
-    for (const id of series.all()) if (isGone(topicIn(series.nameOf(id)))) this.forget(id);
+    for (const id of series.all()) if (isGone(topicIn(series.nameOf(id)))) this.evict(id);
   }
 
-  private forget(id: number): void {
+  private evict(id: number): void {
     if (this.series.isOpen(id)) this.post(id, this.series.stateOf(id));
     this.series.forget(id);
   }
@@ -320,7 +317,7 @@ export class WindowRunner implements RuleKind, TimeoutUser, WindowRule {
     while (!this.series.hasRoomFor(name)) {
       const victim = this.eviction.victimFor(publisher, nowMs, monoMs);
       if (victim === null) return null;
-      this.forget(victim);
+      this.evict(victim);
     }
     return this.series.create(name);
   }

@@ -8,6 +8,7 @@ import { failure, inputsOf, resultIn, UNMATCHED } from '../trial.ts';
 import { place } from './placement.ts';
 import { ReadingFinder } from './readings.ts';
 import { makeResult } from './runner.ts';
+import { ShiftCalendar } from './shifts.ts';
 import { close, fold, isOver, NO_WINDOW, type WindowState } from './window.ts';
 
 const UNTIMED = 'time gives no usable time, so the open window or the time of arrival is used';
@@ -24,7 +25,8 @@ export function tryWindows(
   const origin = { kind: 'client', clientId, username, bridge: null } as const;
   const finder = new ReadingFinder(rule, () => nowMs);
   const transform = new Transform(rule, () => nowMs);
-  const windows = { lengthMs: rule.options.windowMs, hasTime: rule.time !== null };
+  const { windowMs, shifts } = rule.options;
+  const windows = { lengthMs: windowMs, shifts: shifts && new ShiftCalendar(shifts), hasTime: rule.time !== null };
   const states = new Map<string, WindowState>();
   const untimed = new Set<string>();
   const items: (OneTrial & { key: string })[] = [];

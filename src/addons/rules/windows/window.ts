@@ -5,13 +5,16 @@
 import { DAY_MS } from '../../../config/schema/rules.ts';
 import type { WindowSummary } from '../expression.ts';
 import { type CounterState, countReading } from './counter.ts';
+import type { ShiftCalendar } from './shifts.ts';
 
 /** How far the clock of a device may be ahead. */
 export const AHEAD_MS = 60_000;
 export const FIXED = -1;
 
 export interface WindowRule {
+  /** With shifts, that of the longest one. */
   readonly lengthMs: number;
+  readonly shifts?: ShiftCalendar;
   /** Whether it has the key `time`. */
   readonly hasTime: boolean;
 }
@@ -92,19 +95,19 @@ export function fold(
   state: WindowState,
   value: number,
   { by, timeMs, doubtMs }: ReadingPlace,
-  { lengthMs, hasTime }: WindowRule,
+  rule: WindowRule,
   nowMs: number,
   isAcknowledged: boolean,
 ): WindowState {
   const isTimed = by === 'own';
   const isFirst = state.count === 0;
-  const setsStart = isFirst || (hasTime && isTimed && !isFixed(state));
-  const startMs = setsStart ? startOf(timeMs, lengthMs, 0) : state.startMs;
+  const setsStart = isFirst || (rule.hasTime && isTimed && !isFixed(state));
+  const startMs = setsStart ? startOf(timeMs, rule, 0) : state.startMs;
   const isLatest = setsStart || timeMs >= state.lastMs;
   const { counter, largestStep, held, heldNext, step } = countReading(state, isLatest ? value : 0);
   return {
     startMs,
-    endMs: setsStart ? startOf(timeMs, lengthMs, 1) : state.endMs,
+    endMs: setsStart ? startOf(timeMs, rule, 1) : state.endMs,
     count: state.count + 1,
     sum: state.sum + value,
     min: isFirst ? value : Math.min(state.min, value),
@@ -140,7 +143,8 @@ export function summaryOf({ startMs, count, sum, min, max, last, increase }: Win
 }
 
 /** The start of the window that contains this time, or with `later` = 1 of the next one. */
-function startOf(timeMs: number, lengthMs: number, later: 0 | 1): number {
+function startOf(timeMs: number, { lengthMs, shifts }: WindowRule, later: 0 | 1): number {
+  if (shifts !== undefined) return shifts.boundsOf(timeMs)[later];
   if (lengthMs !== DAY_MS) return (Math.floor(timeMs / lengthMs) + later) * lengthMs;
   const time = new Date(timeMs);
   return new Date(time.getFullYear(), time.getMonth(), time.getDate() + later).getTime();

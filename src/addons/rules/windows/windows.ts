@@ -13,20 +13,16 @@ import { topicIn } from '../items.ts';
 import type { KindContext, KindManager, KindParts } from '../kind.ts';
 import { contextOf } from '../rule.ts';
 import type { RuleOptions, RuleSample, RuleTrial } from '../rules.ts';
-import { succeeds } from '../succession.ts';
+import { haveSame, succeeds } from '../succession.ts';
 import { WindowClock } from './clock.ts';
 import { WindowRunner } from './runner.ts';
 import { SeriesTable } from './series.ts';
 import { tryWindows } from './trial.ts';
 
-/** The spaces of an expression, and the texts in quotes within which they matter. */
-const SPACES = /("(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*')|\s+/g;
-
 /** Whether two rules agree in the keys that decide what a window contains. */
 function countsAlike(a: RuleOptions, b: RuleOptions): boolean {
-  const isSame = (key: 'value' | 'each' | 'time'): boolean =>
-    a[key].replace(SPACES, '$1') === b[key].replace(SPACES, '$1');
-  return a.windowMs === b.windowMs && isSame('value') && isSame('each') && isSame('time');
+  const isSameWindow = a.windowMs === b.windowMs && JSON.stringify(a.shifts) === JSON.stringify(b.shifts);
+  return isSameWindow && haveSame(['value', 'each', 'time'], a, b);
 }
 
 /** Whether the windows that `earlier` has for a topic go on under this rule. */
@@ -35,7 +31,7 @@ function continues(rule: CompiledRule, earlier: RuleOptions): (topic: string) =>
   return (topic) => isAlike && sourceFor(rule, topic) !== undefined;
 }
 
-export function createManager(parts: KindParts, compiler: Compiler): KindManager {
+export function createManager(parts: KindParts, _table: string, compiler: Compiler): KindManager {
   return new RuleWindows(parts, compiler);
 }
 

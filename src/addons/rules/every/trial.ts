@@ -1,0 +1,48 @@
+// Dry-runs a rule with `every` on a few messages of one topic: the samples that they give if no other message comes.
+import type { Properties } from '../../../mqtt/property.ts';
+import { type CompiledRule, sourceFor } from '../compiler.ts';
+import type { OneTrial, RuleSample, RuleTrial } from '../rules.ts';
+import { Transform } from '../transform.ts';
+import { failure, inputsOf, resultIn, UNMATCHED } from '../trial.ts';
+import { CLEARED, FieldFinder } from './fields.ts';
+import { SAMPLE_QOS } from './sampler.ts';
+
+export function trySamples(
+  rule: CompiledRule,
+  sample: RuleSample,
+  properties: Properties | null,
+  nowMs: number,
+): RuleTrial {
+  const { topic, qos, clientId, username } = sample;
+  const source = sourceFor(rule, topic);
+  if (source === undefined) return UNMATCHED;
+  const origin = { kind: 'client', clientId, username, bridge: null } as const;
+  const finder = new FieldFinder(rule, () => nowMs);
+  const transform = new Transform(rule, () => nowMs);
+  const groups = new Map<string, Map<string, string>>();
+  const items: (OneTrial & { key: string })[] = [];
+  for (const input of inputsOf(rule, sample, properties)) {
+    if (input.payloadEnd === 0) {
+      groups.clear();
+      continue;
+    }
+    for (const one of finder.find({ source, input, qos, origin }, { items: 0, bytes: 0 })) {
+      const key = one.key ?? '';
+      const place = finder.placeOf(topic, one.key);
+      if (one.outcome !== 'passed') items.push({ key, ...failure(one.outcome, one.error) });
+      else if (place === null) items.push({ key, ...failure('invalid-topic', '') });
+      else groups.set(place.group, (groups.get(place.group) ?? new Map<string, string>()).set(place.label, one.json));
+    }
+  }
+  for (const [group, fields] of groups) {
+    const members = [...fields].flatMap(([label, json]) => (json === CLEARED ? [] : label + json));
+    if (members.length === 0) continue;
+    transform.runSample(group, `{${members.join(',')}}`);
+    transform.topic = group;
+    items.push({ key: '', ...resultIn(rule, transform, SAMPLE_QOS) });
+  }
+  if (items.length === 0) return { outcome: 'filtered', reason: 'the value is cleared, so no sample is sent' };
+  const { key: _, ...first } = items.find(({ outcome }) => outcome === 'passed') ?? items[0];
+  const timed = first.outcome === 'passed' ? { ...first, everyMs: rule.options.everyMs } : first;
+  return items.length === 1 ? timed : { ...timed, items };
+}

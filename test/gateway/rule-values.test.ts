@@ -1,0 +1,200 @@
+// Rules with `every` and `for`, and shifts, in a whole gateway. test/search/windows/held.ts adds the crashes.
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { ShiftCalendar } from '../../src/addons/rules/windows/shifts.ts';
+import { readRule, ruleDocument } from '../../src/config/documents.ts';
+import type { Tree } from '../../src/config/tree.ts';
+import { Plant } from '../harness/plant.ts';
+
+const EVERY = 'from = "line/+/+", every = 10s, to = "out/{1}"';
+const HOT = 'from = "line/+/temp", where = "payload > 80", for = 1m, to = "out/{1}"';
+
+async function line(keys: string) {
+  const plant = await Plant.with(`rules.r { ${keys} }`);
+  let [desk, device] = [await plant.join('desk', 'out/#'), await plant.join('device')];
+  const send = async (topic: string, payload: string, qos: 0 | 1 = 1, retain = false): Promise<void> => {
+    device.publish([{ topic, payload, qos, retain }]);
+    await plant.run(10);
+  };
+  /** The results of the next seconds. */
+  const next = async (seconds = 10): Promise<string[]> => {
+    await plant.run(seconds * 1000);
+    return desk.received.splice(0).map(({ topic, payload }) => `${topic} ${payload}`);
+  };
+  const restart = async (how: 'crash' | 'stop'): Promise<void> => {
+    await plant.run(1000);
+    await (how === 'crash' ? plant.crash() : plant.stop(5000));
+    await plant.start();
+    [desk, device] = [await plant.join('desk', 'out/#'), await plant.join('device')];
+  };
+  const change = async (next: string): Promise<void> => {
+    plant.write(`rules.r { ${next} }`);
+    await plant.reload();
+  };
+  return { plant, send, next, restart, change };
+}
+
+describe('every', () => {
+  it.each([
+    ['from = "line/+/#", to = "out/{1}"', 'out/a {"x":{"k":1},"y":2}'],
+    ['from = "line/#", to = "out/all"', 'out/all {"a_x":{"k":1},"a_y":2}'],
+    ['from = "line/+/y", to = "out/{1}"', 'out/a {"value":2}'],
+    ['from = ["line/+/x", "line/+/y"], to = "out/{1}"', 'out/a {"x":{"k":1},"y":2}'],
+    ['from = "line/+/+", each = "flatten(payload)", to = "out/{1}"', 'out/a {"x_k":1,"y_value":2}'],
+    ['from = "line/+/x", each = "payload", to = "out/{1}"', 'out/a {"k":1}'],
+    ['from = "line/+/x", each = "payload", to = "out/{key}"', 'out/k {"a":1}'],
+    ['from = "line/+/x", value = "payload.k", to = "out/{1}"', 'out/a {"value":1}'],
+    [
+      'from = "line/+/+", set { t = topic, s = "payload.x.k + payload.y", z = "payload.z" }, to = "out/{1}"',
+      'out/a {"t":"out/a","s":3,"z":null}',
+    ],
+  ])('names groups and fields: %s', async (keys, sample) => {
+    const { send, next } = await line(`${keys}, every = 10s, hold = 0`);
+    await send('line/a/x', '{"k":1}');
+    await send('line/a/y', '2');
+    expect(await next(20)).toEqual([sample, sample]);
+  });
+
+  it('leaves out values that are cleared or too old, and sends no empty sample', async () => {
+    const { send, next } = await line(`${EVERY}, hold = 25s`);
+    for (const field of ['x', 'y', 'z']) await send(`line/a/${field}`, 'on');
+    await send('line/a/y', '');
+    await send('line/a/z', 'null');
+    expect(await next(60)).toEqual(Array(2).fill('out/a {"x":"on"}'));
+  });
+
+  it('takes a will as a value, also across a crash', async () => {
+    const { plant, send, next, restart } = await line(`${EVERY}, hold = 0`);
+    const will = {
+      topicName: 'line/a/state',
+      delayInterval: 0,
+      payload: Buffer.from('offline'),
+      qos: 0,
+      retain: false,
+      properties: null,
+    } as const;
+    await send('line/a/state', 'run');
+    await plant.leave(await plant.join('machine', undefined, false, will));
+    await next();
+    await restart('crash');
+    expect((await next()).at(-1)).toBe('out/a {"state":"offline"}');
+  });
+
+  it('keeps a value of QoS 0 through a stop, and brings no older one back after a crash', async () => {
+    const { send, next, restart } = await line(`${EVERY}, hold = 0`);
+    await send('line/a/x', '1');
+    await send('line/a/y', '1', 0);
+    await restart('stop');
+    await send('line/a/x', '2', 0);
+    expect(await next()).toEqual(['out/a {"x":2,"y":1}']);
+    await restart('crash');
+    expect((await next()).at(-1)).toBe('out/a {"y":1}');
+  });
+
+  it('fills a field from a retained value once, and does not renew its hold', async () => {
+    const { send, next, restart, change } = await line(`${EVERY}, hold = 15s, enable = false`);
+    await send('line/a/x', '1', 1, true);
+    await change(`${EVERY}, hold = 15s`);
+    expect(new Set(await next(30))).toEqual(new Set(['out/a {"x":1}']));
+    await restart('crash');
+    expect(await next(30)).toEqual([]);
+  });
+
+  it('regroups its values for a new `to`, and forgets them on request or when it is switched off', async () => {
+    const { plant, send, next, change } = await line(`${EVERY}, hold = 0`);
+    await send('line/a/x', '1');
+    await send('line/b/y', '2');
+    const swapped = 'from = "line/+/+", every = 10s, hold = 0, to = "out/{2}"';
+    await change(swapped);
+    expect(await next()).toEqual(['out/x {"a":1}', 'out/y {"b":2}']);
+    expect(['out/x', 'out/x'].map((topic) => plant.gateway.rules.forget('r', topic))).toEqual([true, false]);
+    expect(plant.gateway.rules.list()).toMatchObject([{ groups: 1, values: 1 }]);
+    await change(`${swapped}, enable = false`);
+    await change(swapped);
+    expect(await next()).toEqual([]);
+  });
+
+  it('sends every group once in a tick that takes many batches', async () => {
+    const { plant, next } = await line(`${EVERY}, hold = 0, qos = 0`);
+    const topics = Array.from({ length: 1200 }, (_, i) => `line/${i}/x`);
+    (await plant.join('many')).publish(topics.map((topic) => ({ topic, payload: '1', qos: 0, retain: false })));
+    await plant.run(5000);
+    expect(await next()).toEqual(topics.map((_, i) => `out/${i} {"x":1}`));
+  });
+});
+
+describe('for', () => {
+  it('reports once, stays through an error and a crash, and ends with the same since', async () => {
+    const { plant, send, next, restart } = await line(HOT);
+    const since = new Date(plant.clock.now()).toISOString();
+    await send('line/a/temp', '81');
+    expect(await next(50)).toEqual([]);
+    expect(await next(200)).toEqual([`out/a {"topic":"line/a/temp","active":true,"since":"${since}"}`]);
+    await send('line/a/temp', 'broken');
+    await plant.run(10_000);
+    await restart('crash');
+    await send('line/a/temp', '82');
+    expect(await next(200)).toEqual([]);
+    await send('line/a/temp', '79');
+    expect(await next()).toEqual([`out/a {"topic":"line/a/temp","active":false,"since":"${since}"}`]);
+  });
+
+  it('ends a wait whose message fails a new condition, and ends an alarm on request', async () => {
+    const { plant, send, next, change } = await line(HOT);
+    await send('line/a/temp', '81');
+    await send('line/b/temp', '95');
+    await change(`${HOT.replace('80', '90')}, set { on = active, temp = payload }`);
+    expect(await next(100)).toEqual(['out/b {"on":true,"temp":95}']);
+    expect(plant.gateway.rules.list()).toMatchObject([{ active: 1, waiting: 0 }]);
+    plant.gateway.rules.forget('r', 'line/b/temp');
+    expect(await next()).toEqual(['out/b {"on":false,"temp":""}']);
+  });
+});
+
+it.each([
+  [{ every: '10s', hold: 0 }, { everyMs: 10_000 }, '{"x":81}'],
+  [{ for: '1m', where: 'payload > 80', set: { on: 'active' } }, { forMs: 60_000 }, '{"on":true}'],
+])('a trial shows the result of %j', async (keys, timing, payload) => {
+  const { gateway } = await Plant.with('');
+  const sample = {
+    topic: 'line/a/x',
+    payload: Buffer.from('81'),
+    qos: 0,
+    retain: false,
+    clientId: '',
+    username: null,
+  } as const;
+  const tried = await gateway.rules.test({ rule: { from: 'line/+/+', to: 'out/{1}', ...keys }, sample });
+  const result = { topic: 'out/a', qos: 1, payload: new TextEncoder().encode(payload), ...timing };
+  expect(tried).toMatchObject({ ok: true, result });
+});
+
+it.each<[Tree, string]>([
+  [{ every: '10s' }, 'say how long a value counts'],
+  [{ every: '10s', hold: 0, time: 'payload.t' }, 'holds the value that came last'],
+  [{ every: '10s', hold: 0, for: '1m', where: 'true' }, 'second rule'],
+  [{ every: '10s', hold: 0, window: '1m' }, 'second rule'],
+  [{ every: '10s', hold: 0, to: 'out/{json:id}' }, 'give each device a topic first'],
+  [{ for: '1m' }, 'needs a condition'],
+  [{ window: ['6:00', '24:00'] }, '"23:59"'],
+  [{ window: ['6:00', '06:00'] }, 'the same time twice'],
+])('refuses %j', (keys, message) => {
+  const read = readRule('r', { from: 'a', to: 'b', ...keys });
+  expect(read.ok ? [] : read.problems.map((one) => one.message)).toEqual([expect.stringContaining(message)]);
+});
+
+it.each([['60s'], [['06:00', '14:00']]])('shows the window %j in a form that it reads again', (window) => {
+  const read = readRule('r', { from: 'a', to: 'b', window });
+  expect(read.ok && ruleDocument(read.tree)).toMatchObject({ window });
+});
+
+it.each([
+  ['Europe/Berlin', [150, 840], '2026-03-29T05:00Z', '2026-03-29T01:00Z', '2026-03-29T12:00Z'],
+  ['Europe/Berlin', [130, 150], '2026-03-29T01:00Z', '2026-03-29T01:00Z', '2026-03-30T00:10Z'],
+  ['Europe/Berlin', [150, 840], '2026-10-25T01:10Z', '2026-10-25T00:30Z', '2026-10-25T13:00Z'],
+  ['America/Santiago', [0], '2026-09-06T12:00Z', '2026-09-06T04:00Z', '2026-09-07T03:00Z'],
+  ['Asia/Kolkata', [360], '2026-01-05T00:29Z', '2026-01-04T00:30Z', '2026-01-05T00:30Z'],
+])('a shift in %s at the minutes %j contains %s', (zone, minutes, time, start, end) => {
+  vi.stubEnv('TZ', zone);
+  onTestFinished(() => void vi.unstubAllEnvs());
+  expect(new ShiftCalendar({ minutes, zone }).boundsOf(Date.parse(time))).toEqual([start, end].map(Date.parse));
+});

@@ -1,0 +1,107 @@
+// Works out from the acknowledged changes alone which samples and alarms a story of held.ts must give. A change counts
+// from some moment between its sending and its acknowledgement.
+
+export const EVERY_MS = 4000;
+export const HOLD_MS = 12_000;
+export const FOR_MS = 8000;
+/** The condition of the alarm is true for numbers from here on, and fails for anything but a number. */
+export const HOT = 1000;
+/** The story notes a result up to this much after it has left. */
+const LAG_MS = 600;
+/** A change of a device may have begun a wait again just after the start, and a report takes two slow commits. */
+const REPORT_MS = 2000;
+
+interface Change {
+  readonly machine: number;
+  readonly field: string;
+  readonly value: number | string | null;
+  readonly sentMs: number;
+  ackedMs: number;
+}
+
+export interface HeldStory {
+  readonly changes: Change[];
+  readonly results: { readonly topic: string; readonly fields: Record<string, unknown>; readonly atMs: number }[];
+  /** When the gateway ran and all clients were connected. */
+  readonly uptimes: { fromMs: number; untilMs: number }[];
+  readonly clockSteps: number[];
+  readonly powerCutsMs: number[];
+}
+
+export function judgeHeld(story: HeldStory): string[] {
+  const machines = [...new Set(story.changes.map(({ machine }) => machine))];
+  const ticksMs = story.results.flatMap(({ topic, atMs }) => (topic === 'out/lasting/0' ? atMs : []));
+  return [
+    ...story.changes.flatMap(({ ackedMs, sentMs }) => (ackedMs === Infinity ? `no answer to ${sentMs}` : [])),
+    ...judgeTicks(story, ticksMs),
+    ...machines.flatMap((machine) => [
+      ...ticksMs.flatMap((atMs) => judgeSample(story, 'lasting', machine, atMs)),
+      ...ticksMs.flatMap((atMs) => judgeSample(story, 'brief', machine, atMs)),
+      ...judgeAlarms(story, machine),
+    ]),
+  ];
+}
+
+function* judgeTicks({ uptimes, clockSteps }: HeldStory, ticksMs: readonly number[]): Generator<string> {
+  for (const { fromMs, untilMs } of uptimes) {
+    const times = [fromMs, ...ticksMs.filter((ms) => ms > fromMs && ms <= untilMs), untilMs];
+    for (let i = 1; i < times.length; i++) {
+      const gapMs = times[i] - times[i - 1];
+      const isStepped = clockSteps.some((ms) => ms >= times[i - 1] - 2 * EVERY_MS && ms <= times[i]);
+      const slackMs = LAG_MS + (isStepped ? EVERY_MS / 2 : 0);
+      const isInner = i > 1 && i < times.length - 1;
+      if (gapMs > EVERY_MS + slackMs || (isInner && gapMs < EVERY_MS - slackMs))
+        yield `a gap of ${gapMs} before ${times[i]}`;
+    }
+  }
+}
+
+function judgeSample(story: HeldStory, rule: 'lasting' | 'brief', machine: number, atMs: number): string[] {
+  const holdMs = rule === 'brief' ? HOLD_MS : Infinity;
+  const samples = story.results.filter((one) => one.topic === `out/${rule}/${machine}` && one.atMs === atMs);
+  if (samples.length > 1) return [`${rule}/${machine}: ${samples.length} samples at ${atMs}`];
+  return ['temp', 'state'].flatMap((field) => {
+    const sent = story.changes.filter((one) => one.machine === machine && one.field === field && one.sentMs <= atMs);
+    const sure = sent.findLastIndex(({ ackedMs }) => ackedMs <= atMs - LAG_MS);
+    const allowed = sent.slice(Math.max(sure, 0)).flatMap(({ value, sentMs, ackedMs }) => {
+      // Across a power cut, only the wall clock can tell the age.
+      const isUnsure =
+        rule === 'brief' &&
+        [story.clockSteps, story.powerCutsMs].every((all) => all.some((ms) => ms >= sentMs && ms <= atMs));
+      const mayHold = isUnsure || atMs - LAG_MS - ackedMs <= holdMs;
+      const mayBeOver = isUnsure || atMs - sentMs > holdMs;
+      return [...(value !== null && mayHold ? [value] : []), ...(value === null || mayBeOver ? [undefined] : [])];
+    });
+    const got = samples[0]?.fields[field];
+    const isRight = (sure < 0 && got === undefined) || allowed.some((one) => one === got);
+    return isRight ? [] : `${rule}/${machine} at ${atMs}: ${field} is ${got}, not one of ${JSON.stringify(allowed)}`;
+  });
+}
+
+function* judgeAlarms({ changes, results, uptimes }: HeldStory, machine: number): Generator<string> {
+  const temps = changes.filter((one) => one.machine === machine && one.field === 'temp');
+  const reports = results.filter(({ topic }) => topic === `out/hot/${machine}`);
+  const isHot = (i: number): boolean => Number(temps[i]?.value) >= HOT;
+  let isActive = false;
+  let first = 0;
+  for (const [i, { value }] of temps.entries()) {
+    if (!isHot(i - 1)) first = i;
+    const isReported = reports[0]?.fields.n === value && reports[0].fields.active === !isActive;
+    if (isActive && typeof value === 'number' && !isHot(i)) {
+      if (isReported) reports.shift();
+      else yield `hot/${machine}: ${value} has not ended the alarm`;
+      isActive = false;
+    } else if (!isActive && isHot(i) && isReported) {
+      const endMs = Math.min(reports.shift()?.atMs ?? 0, temps[i + 1]?.ackedMs ?? Infinity);
+      if (endMs - temps[first].sentMs < FOR_MS) yield `hot/${machine}: the alarm of ${value} is early`;
+      isActive = true;
+    } else if (!isActive && isHot(i)) {
+      const [beganMs, endMs] = [temps[first].ackedMs, temps[i + 1]?.sentMs ?? Infinity];
+      if (
+        uptimes.some(({ fromMs, untilMs }) => Math.min(untilMs, endMs) - Math.max(fromMs, beganMs) > FOR_MS + REPORT_MS)
+      )
+        yield `hot/${machine}: ${value} has raised no alarm`;
+    }
+  }
+  for (const { fields } of reports) yield `hot/${machine}: nothing has caused ${JSON.stringify(fields)}`;
+}
