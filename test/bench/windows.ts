@@ -14,7 +14,7 @@ import { SERVICE } from './loop.ts';
 import { median } from './scenarios.ts';
 import { Server } from './server.ts';
 
-const DEVICES = 100;
+export const DEVICES = 100;
 /** Of each device. 20 is what most client libraries allow. */
 const IN_FLIGHT = 20;
 /** For each device. The first ones also make all series, and let the heap reach its size. */
@@ -23,7 +23,7 @@ const MANY_SERIES = 100_000;
 /** Long enough for a reading of each of them. */
 const CLOSING_SECONDS = 20;
 const WEAR_SECONDS = 60;
-const ECHO = 'rules.echo { from = ping, to = pong }';
+export const ECHO = 'rules.echo { from = ping, to = pong }';
 
 interface WindowWay {
   readonly text: string;
@@ -62,7 +62,7 @@ function reading(series: number, n: number, qos: 0 | 1): Buffer {
 }
 
 /** The programs of one way, with devices and a subscriber of the results. */
-class Site {
+export class Site {
   results = 0;
   /** The readings that the results stand for. */
   counted = 0;
@@ -92,11 +92,11 @@ class Site {
   }
 
   /** Sends `count` readings from each device, over this many series in turn, and waits until they are worked off. */
-  async flatOut(count: number, series: number): Promise<void> {
+  async flatOut(count: number, series: number, packet = reading): Promise<void> {
     const publish = (device: Device, first: number): Promise<void> =>
       new Promise((resolve) => {
         let [sent, acknowledged] = [0, 0];
-        const send = (): unknown => device.wire.write(reading((first + sent * DEVICES) % series, sent++, 1));
+        const send = (): unknown => device.wire.write(packet((first + sent * DEVICES) % series, sent++, 1));
         device.onPacket = () => {
           if (++acknowledged === count) resolve();
           else if (sent < count) send();
