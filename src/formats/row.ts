@@ -74,10 +74,13 @@ export function writeRowFields(fields: Iterable<readonly [unknown, unknown]>): s
   return `{${json}}`;
 }
 
-/** The name of a field that a device has chosen: itself, or else NAME_field, NAME_field2 and so on. */
-export function freeName(name: string, isTaken: (name: string) => boolean): string {
+/**
+ * The name of a field that a device has chosen: itself, or else NAME_field, NAME_field2 and so on.
+ * @param count the names so far. After 9 the numbers go on from there, so that many equal names take no quadratic time.
+ */
+export function freeName(name: string, count: number, isTaken: (name: string) => boolean): string {
   let free = name;
-  for (let n = 1; isTaken(free); n++) free = `${name}_field${n === 1 ? '' : n}`;
+  for (let n = 1; isTaken(free); n = n === 9 ? n + count : n + 1) free = `${name}_field${n === 1 ? '' : n}`;
   return free;
 }
 

@@ -46,6 +46,6 @@ function withPayloadFields(row: string, maxValues: number): string {
   const flat = flatten(object, true);
   // The user has not written these columns, so they must not hide a device's field of the same name.
   const nameOf = (name: string): string =>
-    Object.hasOwn(members, name) ? freeName(name, (one) => flat.has(one)) : name;
+    Object.hasOwn(members, name) ? freeName(name, flat.size, (one) => flat.has(one)) : name;
   return `${row.slice(0, -1)},"${SPREAD}":${writeRowFields([...flat].map(([name, value]) => [nameOf(name), value]))}}`;
 }

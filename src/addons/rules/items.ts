@@ -59,7 +59,7 @@ export function flatten(value: unknown, renames = false): Map<string, unknown> {
       else if (!isLong && !flat.has(name)) flat.set(name, values[i]);
       else if (renames)
         flat.set(
-          freeName(name.slice(0, LONGEST_NAME), (one) => flat.has(one)),
+          freeName(name.slice(0, LONGEST_NAME), flat.size, (one) => flat.has(one)),
           values[i],
         );
       else if (isLong) throw new Error(`flatten(): a name has more than ${LONGEST_NAME} characters`);

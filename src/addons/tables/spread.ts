@@ -36,7 +36,7 @@ export class FieldSpreader {
     const rename = (name: string): string => {
       const isTaken = (one: string): boolean =>
         this.isReserved(one, row) || row.names.includes(one) || Object.hasOwn(spread, one) || renamed.has(one);
-      const free = freeName(name, isTaken);
+      const free = freeName(name, renamed.size, isTaken);
       renamed.add(free);
       return free;
     };
