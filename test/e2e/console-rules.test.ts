@@ -50,6 +50,31 @@ test.skipIf(missing !== null)(`a rule splits, and one watches${missing === null 
   await form.getByText(/"count": ?1/).waitFor();
   await save('minute');
 
+  await begin('shift');
+  await form.getByLabel('Sum up in windows of').fill('00:00, 12:00');
+  await form.getByLabel('Value (CEL)').fill('payload.t');
+  await form.getByLabel('To: topic', { exact: true }).fill('shift/{1}');
+  await save('shift');
+  await page.getByRole('button', { name: 'Change rule shift' }).click();
+  expect(await form.getByLabel('Sum up in windows of').inputValue()).toBe('00:00, 12:00');
+  await page.keyboard.press('Escape');
+
+  await begin('held');
+  await form.getByLabel('Send the last values every').fill('10s');
+  await form.getByLabel('A value counts for').fill('0');
+  await form.getByLabel('To: topic', { exact: true }).fill('now/{1}');
+  await form.getByRole('button', { name: 'Test this rule' }).click();
+  await form.getByText('at intervals of').waitFor();
+  await save('held');
+
+  await begin('hot');
+  await form.getByLabel('Alarm when the condition lasts').fill('1m');
+  await form.getByLabel('Where (CEL)').fill('has(payload.temp)');
+  await form.getByLabel('To: topic', { exact: true }).fill('hot/{1}');
+  await form.getByRole('button', { name: 'Test this rule' }).click();
+  await form.getByText('once the condition has lasted').waitFor();
+  await save('hot');
+
   await begin('quiet');
   await form.getByLabel('Alarm after silence of').fill('100ms');
   await form.getByLabel('To: topic', { exact: true }).fill('alarm/{1}');

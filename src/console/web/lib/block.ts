@@ -15,6 +15,8 @@ type PathsIn<T> = T extends unknown
 export type KeysOf<Block> = PathsIn<ValueOf<Block>>;
 
 const NO_PRESET = 'none';
+/** The type of `window`. Its times stand in one line, with commas between them. */
+const TIMES = 'duration or list of times';
 
 export class BlockSchema {
   /** By their names within the block. */
@@ -63,7 +65,7 @@ export class BlockSchema {
   /** As it would be typed; "" if there is none. */
   defaultOf(key: string): string {
     const info = this.keys.get(key);
-    return info?.type === 'duration' && typeof info.default === 'number'
+    return info?.type.startsWith('duration') && typeof info.default === 'number'
       ? `${info.default / 1000}s`
       : fieldText(info?.default);
   }
@@ -75,7 +77,9 @@ export class BlockSchema {
       const [name, inner] = key.split('.[].', 2);
       const value = name.split('.').reduce<unknown>((block, part) => Object(block)[part], document);
       if (value === null || value === undefined || name in draft) continue;
-      draft[name] = inner === undefined ? value : [value].flat().map((item) => this.list(name).draftOf(Object(item)));
+      if (Array.isArray(value) && this.keys.get(key)?.type === TIMES) draft[name] = value.join(', ');
+      else
+        draft[name] = inner === undefined ? value : [value].flat().map((item) => this.list(name).draftOf(Object(item)));
     }
     // A block without keys, such as `notifications`, switches something on.
     for (const [name, value] of Object.entries(document))
@@ -137,6 +141,7 @@ function typed(value: unknown, { type, trim }: KeyInfo): unknown {
       .split('\n')
       .map((line) => line.trim())
       .filter((line) => line !== '');
+  if (type === TIMES && text.includes(':')) return text.split(/[\s,]+/).filter((time) => time !== '');
   if (type === 'true | false') return text === 'true';
   return /^-?\d+(?:\.\d+)?$/.test(text) ? Number(text) : text;
 }

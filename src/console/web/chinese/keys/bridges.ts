@@ -245,16 +245,22 @@ export const BRIDGE_KEYS: Readonly<Record<string, string>> = {
   'Name of a sending NNG bridge. The result is sent there, in the frame format of its first rule, and not published.':
     '发送用 NNG 桥接的名称。结果按其第一条规则的帧格式发送到那里，不发布。',
   'Also send the result to the webhook, as on_message_publish.': '也将结果作为 on_message_publish 发送到 Webhook。',
-  'Send one summary of each topic or item for every window of this length, and no single messages. It must divide a day. 1d is the local day. 0 = off.':
-    '每个此长度的窗口为每个主题或条目发送一条汇总，不再发送单条消息。长度必须能整除一天。1d 为本地日。0 = 关闭。',
-  'CEL expression for the number that a window sums up. Empty = the item, or the payload.':
-    '窗口所汇总数值的 CEL 表达式。留空 = 条目本身，或消息内容。',
+  'Send one summary of each topic or item for every window of this length, and no single messages. It must divide a day. 1d is the local day. A list of local times, such as ["06:00", "14:00", "22:00"], gives shifts that begin at those times. 0 = off.':
+    '每个此长度的窗口为每个主题或条目发送一条汇总，不再发送单条消息。长度必须能整除一天。1d 为本地日。本地时间的列表（如 ["06:00", "14:00", "22:00"]）表示从这些时间开始的班次。0 = 关闭。',
+  'Forward nothing, but report when where has been true for a topic for this time, and when that ends. 0 = off.':
+    '不转发任何消息，而是在某主题的 where 持续为真达到此时长时以及该状态结束时报告。0 = 关闭。',
+  'Send the last values of all topics with the same to at this interval, and no single messages. 0 = off.':
+    '按此间隔发送 to 相同的所有主题的最新值，不再发送单条消息。0 = 关闭。',
+  'How long a value counts without a new message. 0 = until the next one. Required with every.':
+    '没有新消息时值保持有效的时长。0 = 直到下一个值。使用 every 时必填。',
+  'CEL expression for the number that a window sums up, or the value that every holds. Empty = the item, or the payload.':
+    '窗口所汇总数值或 every 所保持值的 CEL 表达式。留空 = 条目本身，或消息内容。',
   'CEL expression for the time of a reading, which chooses its window. Empty = the time of arrival.':
     '读数时间的 CEL 表达式，它决定读数所属的窗口。留空 = 到达时间。',
   'How long a window stays open after its end, its last reading and the start of the gateway. Absent = with time, one window but at least an hour. Without time, 0, or one window for messages that bring their time along.':
     '窗口在其结束、最后一个读数和网关启动之后继续保持打开的时长。未设置 = 使用 time 时为一个窗口，但至少一小时。不使用 time 时为 0；消息自带时间时为一个窗口。',
-  'QoS of the result. Absent = that of the message, or 1 with silent_for or window.':
-    '结果的 QoS。未设置 = 与消息相同；使用 silent_for 或 window 时为 1。',
+  'QoS of the result. Absent = that of the message, or 1 with silent_for, for, every or window.':
+    '结果的 QoS。未设置 = 与消息相同；使用 silent_for、for、every 或 window 时为 1。',
   'CEL expression for a map or a list, whose items each give a result. Empty = off.':
     '给出映射或列表的 CEL 表达式，其中每一项产生一个结果。空 = 关闭。',
   'Forward nothing, but report each topic that has had no message for this time. 0 = off.':

@@ -30,11 +30,16 @@ const PLACEHOLDERS = {
   items: '{1} {topic} {json:a.b} {key} {item:a.b}',
   alarms: '{1} {topic}',
   windows: '{1} {topic} {key}',
+  samples: '{1} {topic} {key}',
+  conditions: '{1} {topic}',
 };
 
 function kindOf(rule: FormBlock): keyof typeof PLACEHOLDERS {
-  if (Number.parseFloat(effective(rule, 'silent_for')) > 0) return 'alarms';
-  if (Number.parseFloat(effective(rule, 'window')) > 0) return 'windows';
+  const isOn = (key: string): boolean => /[1-9:]/.test(effective(rule, key));
+  if (isOn('silent_for')) return 'alarms';
+  if (isOn('window')) return 'windows';
+  if (isOn('every')) return 'samples';
+  if (isOn('for')) return 'conditions';
   return effective(rule, 'each') === '' ? 'messages' : 'items';
 }
 
@@ -42,6 +47,8 @@ function kindOf(rule: FormBlock): keyof typeof PLACEHOLDERS {
 function plainResult(rule: FormBlock): string {
   const kind = kindOf(rule);
   if (kind === 'alarms') return t('None: the alarm has topic, silent and last.');
+  if (kind === 'conditions') return t('None: the alarm has topic, active and since.');
+  if (kind === 'samples' && effective(rule, 'to_table') === '') return t('None: the sample has the last values.');
   if (kind === 'windows')
     return effective(rule, 'to_table') === ''
       ? t('None: the result has time, count, mean, min, max and last.')
@@ -111,9 +118,12 @@ function tableField(rule: FormBlock, tables: readonly string[]): KeyField<'to_ta
   return { key: 'to_table', label: t('To: table'), words, hidden: names.length === 1 };
 }
 
-/** The keys that only a rule with a window has. One that is filled in stays visible, so that it can be cleared. */
-function windowFields(rule: FormBlock): KeyField<'value' | 'time' | 'wait'>[] {
+/** The keys of windows and samples. One that is filled in stays visible, so that it can be cleared. */
+function dependentFields(rule: FormBlock): KeyField<'hold' | 'value' | 'time' | 'wait'>[] {
+  const kind = kindOf(rule);
+  const used = kind === 'windows' ? ['value', 'time', 'wait'] : kind === 'samples' ? ['hold', 'value'] : [];
   const fields = [
+    { key: 'hold', label: t('A value counts for'), hint: t('0 = until the next one.'), placeholder: '5m' },
     {
       key: 'value',
       label: t('Value (CEL)'),
@@ -128,7 +138,7 @@ function windowFields(rule: FormBlock): KeyField<'value' | 'time' | 'wait'>[] {
     },
     { key: 'wait', label: t('Wait for late readings'), placeholder: t('default') },
   ] as const;
-  return fields.map((field) => ({ ...field, hidden: kindOf(rule) !== 'windows' && !rule.values[field.key] }));
+  return fields.map((field) => ({ ...field, hidden: !used.includes(field.key) && !rule.values[field.key] }));
 }
 
 function fieldsOf(
@@ -160,9 +170,21 @@ function fieldsOf(
         key: 'window',
         label: t('Sum up in windows of'),
         hint: t('The new object can use topic, key, start, count, sum, mean, min, max, last and increase.'),
+        placeholder: t('1m, or shifts: 06:00, 14:00, 22:00'),
+      },
+      {
+        key: 'every',
+        label: t('Send the last values every'),
+        hint: t('Topics with the same target form one sample.'),
+        placeholder: '10s',
+      },
+      {
+        key: 'for',
+        label: t('Alarm when the condition lasts'),
+        hint: t('Nothing is forwarded. The new object can also use active and since.'),
         placeholder: '1m',
       },
-      ...windowFields(rule),
+      ...dependentFields(rule),
       {
         key: 'where',
         label: t('Where (CEL)'),
@@ -180,7 +202,7 @@ function fieldsOf(
         key: 'qos',
         label: 'QoS',
         words: QOS_WORDS,
-        unset: kind === 'alarms' || kind === 'windows' ? t('default') : t('unchanged'),
+        unset: kind === 'messages' || kind === 'items' ? t('unchanged') : t('default'),
       },
       { key: 'retain', label: 'RETAIN' },
       { key: 'to_webhook', label: t('to the webhook') },

@@ -28,7 +28,7 @@ function isForeign(rule: RuleRow): boolean {
 }
 
 function hasWindow({ window }: RuleRow): boolean {
-  return Number.parseFloat(fieldText(window)) > 0;
+  return Array.isArray(window) || Number.parseFloat(fieldText(window)) > 0;
 }
 
 function targetsOf(rule: RuleRow): string {
@@ -65,6 +65,16 @@ function Counters({ rule }: { readonly rule: RuleRow }) {
           <b>{count(rule.series)}</b> {t('series')}
         </span>
       )}
+      {rule.groups !== undefined && (
+        <span>
+          <b>{count(rule.groups)}</b> {t('groups of values')}
+        </span>
+      )}
+      {rule.active !== undefined && (
+        <span class={rule.active === 0 ? '' : 'warn-text'}>
+          <b>{count(rule.active)}</b> {t('active alarms')}
+        </span>
+      )}
       {Boolean(rule.untimed) && (
         <span class="warn-text">
           <b>{count(rule.untimed ?? 0)}</b> {t('without a usable time')}
@@ -86,7 +96,10 @@ function Saying({ rule }: { readonly rule: RuleRow }) {
   const rows: (readonly [string, preact.ComponentChildren])[] = [
     [t('From'), code([rule.from ?? []].flat().join(', '))],
     ...(rule.each ? [[t('For each item of'), code(rule.each)] as const] : []),
-    ...(hasWindow(rule) ? [[t('Sum up in windows of'), code(fieldText(rule.window))] as const] : []),
+    ...(hasWindow(rule) ? [[t('Sum up in windows of'), code([rule.window].flat().join(', '))] as const] : []),
+    ...(rule.groups === undefined ? [] : [[t('Send the last values every'), code(fieldText(rule.every))] as const]),
+    ...(rule.groups === undefined ? [] : [[t('A value counts for'), code(fieldText(rule.hold))] as const]),
+    ...(rule.active === undefined ? [] : [[t('Alarm when the condition lasts'), code(fieldText(rule.for))] as const]),
     ...(rule.value ? [[t('Value (CEL)'), code(rule.value)] as const] : []),
     ...(rule.time ? [[t('Time of a reading (CEL)'), code(rule.time)] as const] : []),
     ...(rule.watched === undefined ? [] : [[t('Alarm after silence of'), code(fieldText(rule.silent_for))] as const]),

@@ -47,6 +47,8 @@ function Outcome({ outcome }: { readonly outcome: RuleOutcomeJson }) {
         <Badge state="good" text={t('sent')} /> <code>{targetOf(outcome)}</code> QoS {outcome.qos}
         {outcome.retain === true && `, ${t('retained')}`}
         {outcome.after_ms !== undefined && `, ${t('after {n} of silence', { n: duration(outcome.after_ms) })}`}
+        {outcome.for_ms !== undefined && `, ${t('once the condition has lasted {n}', { n: duration(outcome.for_ms) })}`}
+        {outcome.every_ms !== undefined && `, ${t('at intervals of {n}', { n: duration(outcome.every_ms) })}`}
       </p>
       <pre class="result">{short(shown(outcome), 4000)}</pre>
       {outcome.reason !== undefined && (
