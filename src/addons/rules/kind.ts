@@ -1,5 +1,5 @@
 // What a rule does with its messages depends on its kind, and kinds.ts lists them. rule.ts subscribes for every kind,
-// stops loops, and hands each message to a RuleKind. engine.ts tells a KindManager of what concerns all rules of a kind:
+// stops loops, and hands each message to a RuleKind. engine.ts tells a KindManager what concerns all rules of a kind:
 // a change of the configuration, and the start and stop of the gateway.
 
 import type { DropCause } from '../../base/drops.ts';
@@ -75,7 +75,7 @@ export interface KindManager {
   trial(rule: CompiledRule, sample: RuleSample, properties: Properties | null): RuleTrial;
   /** Warnings of what a change to these rules would do. */
   forecast?(rules: readonly RuleOptions[]): string[];
-  /** Gives the state of renamed rules to their heirs. Called after the old rules stop, and before the new ones start. */
+  /** Gives the state of renamed rules to their heirs. Called after the old rules stop, before the new ones start. */
   passOn?(rules: readonly RuleOptions[]): void;
   /** Gives up the state of all other rules. Called after the new ones have started. */
   keepOnly?(rules: readonly RuleOptions[]): void;

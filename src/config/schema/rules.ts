@@ -101,7 +101,9 @@ export const RULE = block(
     for: duration({
       default: '0',
       max: MAX_KEEP_MS,
-      text: 'Forward nothing, but report when where has been true for a topic for this time, and when that ends. 0 = off.',
+      text:
+        'Forward nothing, but report when where has been true for a topic for this time, ' +
+        'and when that ends. 0 = off.',
       when: ALWAYS,
     }),
     every: duration({
@@ -120,7 +122,9 @@ export const RULE = block(
     window: WINDOW,
     value: text({
       default: '',
-      text: 'CEL expression for the number that a window sums up, or the value that every holds. Empty = the item, or the payload.',
+      text:
+        'CEL expression for the number that a window sums up, or the value that every holds. ' +
+        'Empty = the item, or the payload.',
       example: 'payload.temp',
       notation: OWN_LANGUAGE,
       when: isSet('window', 'every'),

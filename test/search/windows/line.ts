@@ -54,7 +54,7 @@ function meanOf(
 }
 
 export interface LineErrors {
-  /** The largest errors: in degrees, in parts, in intervals for each change of state, and of a shift's total minutes. */
+  /** The largest errors: in degrees, in parts, in intervals for each change of state, and of a shift's minutes. */
   degrees: number;
   parts: number;
   intervals: number;

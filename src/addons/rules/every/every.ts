@@ -1,7 +1,7 @@
 // Rules with `every`, which turn changes into regular samples. Loaded only for them. Begin with sampler.ts.
 import type { KindContext, KindManager, KindParts, RuleKind } from '../kind.ts';
 import { RuleStates } from '../states.ts';
-import { Sampler } from './sampler.ts';
+import { ValueSampler } from './sampler.ts';
 import { trySamples } from './trial.ts';
 import { HeldValues } from './values.ts';
 
@@ -15,7 +15,8 @@ class SampleRules extends RuleStates<HeldValues> implements KindManager {
 
   constructor(parts: KindParts, table: string) {
     super('samples', parts, table, (rows) => new HeldValues(rows, parts));
-    this.create = (context: KindContext): RuleKind => new Sampler(context, parts, this.stateFor(context.rule.options));
+    this.create = (context: KindContext): RuleKind =>
+      new ValueSampler(context, parts, this.stateFor(context.rule.options));
     this.trial = (rule, sample, properties) => trySamples(rule, sample, properties, parts.clock.now());
   }
 }

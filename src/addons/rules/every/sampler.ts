@@ -1,4 +1,4 @@
-// The kind of rule with `every`: holds the last value of each topic or item, and sends each group's values at each tick.
+// The kind of rule with `every`: holds the last value of each topic or item, and sends them in groups at each tick.
 //
 //   1. A value of QoS 1 or 2 is acknowledged with the commit that has its row. A will is stored too.
 //   2. Any other value only deletes the row of the value before it, so a crash cannot bring that one back.
@@ -30,7 +30,7 @@ const SWEEP_MS = 1000;
 /** Characters of a topic that the log shows. */
 const SHOWN = 256;
 
-export class Sampler implements RuleKind {
+export class ValueSampler implements RuleKind {
   readonly needsProvenance = true;
   readonly everyMs: number;
   private readonly holdMs: number;

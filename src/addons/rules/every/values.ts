@@ -1,7 +1,7 @@
 // The values that a rule with `every` holds, in memory and in the store (states.ts). A value that is cleared or has
 // expired stays until its room is needed, so that an old retained value cannot bring it back.
 //
-//   value  a JSON list: the topic, the key of the item or null, the JSON of the value, its time as packTime() writes it,
+//   value  a JSON list: the topic, the key of the item or null, the JSON of the value, its time as in packTime(),
 //          the wall clock at that time, and the rules that its message had passed
 import { ownText } from '../../../base/text/brief.ts';
 import { type ArrivalTime, packTime, UNKNOWN_TIME, unpackTime } from '../../../mqtt/arrival-time.ts';

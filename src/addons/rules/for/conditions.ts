@@ -18,7 +18,7 @@ const TOPIC_BYTES = 300;
 const PAUSE_MS = 10;
 
 /** What `where` and `set` see of the message on which a wait runs. */
-export interface LastMessage {
+export interface KeptMessage {
   readonly payload: Buffer;
   /** As packProperties() writes them. */
   readonly properties: Buffer | null;
@@ -28,7 +28,7 @@ export interface LastMessage {
   readonly username: string | null;
 }
 
-export interface Condition {
+export interface TopicCondition {
   readonly id: number;
   readonly topic: string;
   sinceMs: number;
@@ -38,20 +38,20 @@ export interface Condition {
   readonly isRestored: boolean;
   passed: readonly string[];
   /** null once it is active. */
-  last: LastMessage | null;
+  last: KeptMessage | null;
 }
 
 export interface ConditionUser {
   readonly forMs: number;
   /** The wait is over. It must call activate() or remove(). */
-  lasted(condition: Condition): void;
+  lasted(condition: TopicCondition): void;
 }
 
 export class Conditions implements RuleState {
   readonly rows: StateRows;
   /** By topic. */
-  readonly waiting = new Map<string, Condition>();
-  readonly active = new Map<string, Condition>();
+  readonly waiting = new Map<string, TopicCondition>();
+  readonly active = new Map<string, TopicCondition>();
   private readonly parts: KindParts;
   private characters = 0;
   private user: ConditionUser | null = null;
@@ -89,12 +89,12 @@ export class Conditions implements RuleState {
   /** Every change is stored at once. */
   save(): void {}
 
-  get(topic: string): Condition | undefined {
+  get(topic: string): TopicCondition | undefined {
     return this.waiting.get(topic) ?? this.active.get(topic);
   }
 
   /** Begins a wait; null if there is no room. The caller must store it. */
-  begin(topic: string, last: LastMessage, passed: readonly string[]): Condition | null {
+  begin(topic: string, last: KeptMessage, passed: readonly string[]): TopicCondition | null {
     const isFull = this.waiting.size + this.active.size >= MOST_TOPICS;
     if (isFull || this.characters + topic.length + sizeOf(last) > MOST_BYTES) return null;
     const { clock } = this.parts;
@@ -105,14 +105,14 @@ export class Conditions implements RuleState {
   }
 
   /** Replaces the message of a wait. Without room for it, the wait goes on with the earlier one. */
-  renew(condition: Condition, last: LastMessage): void {
+  renew(condition: TopicCondition, last: KeptMessage): void {
     const growth = sizeOf(last) - sizeOf(condition.last);
     if (this.characters + growth > MOST_BYTES) return;
     this.characters += growth;
     condition.last = last;
   }
 
-  activate(condition: Condition): void {
+  activate(condition: TopicCondition): void {
     this.waiting.delete(condition.topic);
     this.active.set(condition.topic, condition);
     this.characters -= sizeOf(condition.last);
@@ -120,21 +120,21 @@ export class Conditions implements RuleState {
     this.store(condition);
   }
 
-  remove(condition: Condition): void {
+  remove(condition: TopicCondition): void {
     const { id, topic, last } = condition;
     (last === null ? this.active : this.waiting).delete(topic);
     this.characters -= topic.length + sizeOf(last);
     this.rows.delete(id);
   }
 
-  store({ id, topic, sinceMs, passed, last }: Condition): void {
+  store({ id, topic, sinceMs, passed, last }: TopicCondition): void {
     if (!this.parts.store.journal.durable) return;
     const bytes = last && [last.payload.toString('base64'), last.properties?.toString('base64') ?? null];
     const message = last === null ? [] : [...(bytes ?? []), last.qos, last.retain, last.clientId, last.username];
     this.rows.put(id, JSON.stringify([topic, last === null, sinceMs, passed, ...message]), false);
   }
 
-  private add(condition: Condition): Condition {
+  private add(condition: TopicCondition): TopicCondition {
     (condition.last === null ? this.active : this.waiting).set(condition.topic, condition);
     this.characters += condition.topic.length + sizeOf(condition.last);
     return condition;
@@ -155,7 +155,7 @@ export class Conditions implements RuleState {
   }
 
   /** null while no wait may end. */
-  private leftMs({ beganMs }: Condition): number | null {
+  private leftMs({ beganMs }: TopicCondition): number | null {
     const { user, listensMs } = this;
     if (user === null || listensMs === null) return null;
     return Math.max(beganMs, listensMs) + user.forMs - this.parts.clock.mono();
@@ -190,12 +190,12 @@ export class Conditions implements RuleState {
   }
 }
 
-function sizeOf(last: LastMessage | null): number {
+function sizeOf(last: KeptMessage | null): number {
   return last === null ? 0 : last.payload.length + (last.properties?.length ?? 0);
 }
 
 /** Undefined if the row is damaged. */
-function messageIn([payload, packed, qos, retain, clientId, username]: readonly unknown[]): LastMessage | undefined {
+function messageIn([payload, packed, qos, retain, clientId, username]: readonly unknown[]): KeptMessage | undefined {
   if (typeof payload !== 'string' || (qos !== 0 && qos !== 1 && qos !== 2)) return undefined;
   const properties = typeof packed === 'string' ? Buffer.from(packed, 'base64') : null;
   try {

@@ -1,4 +1,4 @@
-// The kind of rule with `for`: reports once when `where` has been true for a topic for that long, and once when it ends.
+// The kind of rule with `for`: reports once when `where` has been true for a topic for that long, and once at its end.
 //
 //   1. A wait is stored with its message, since a device that publishes only changes will not send that again.
 //   2. A message of QoS 1 or 2 is acknowledged once the change that it has caused is committed.
@@ -18,7 +18,7 @@ import type { RuleStatus } from '../rules.ts';
 import { samplesOf } from '../samples.ts';
 import { haveSame } from '../succession.ts';
 import { Transform, type TransformOutcome } from '../transform.ts';
-import type { Condition, Conditions, ConditionUser, LastMessage } from './conditions.ts';
+import type { Conditions, ConditionUser, KeptMessage, TopicCondition } from './conditions.ts';
 
 /** Characters of a topic that the log shows. */
 const SHOWN = 256;
@@ -112,7 +112,7 @@ export class ConditionWatcher implements RuleKind, ConditionUser {
     return true;
   }
 
-  lasted(condition: Condition): void {
+  lasted(condition: TopicCondition): void {
     const { clock } = this.parts;
     // Counted back from now, which is right even if the wall clock was set during the wait.
     if (!condition.isRestored) condition.sinceMs = Math.round(clock.now() - (clock.mono() - condition.beganMs));
@@ -140,7 +140,7 @@ export class ConditionWatcher implements RuleKind, ConditionUser {
     return true;
   }
 
-  private holdsTrue(known: Condition | undefined, message: RuleMessage): boolean {
+  private holdsTrue(known: TopicCondition | undefined, message: RuleMessage): boolean {
     const { conditions } = this;
     const { counts, rule } = this.context;
     const { topic } = message.input;
@@ -158,14 +158,14 @@ export class ConditionWatcher implements RuleKind, ConditionUser {
     return true;
   }
 
-  private end(condition: Condition): void {
+  private end(condition: TopicCondition): void {
     if (condition.last === null) this.report(condition, false);
     this.conditions.remove(condition);
   }
 
   private select(
     topic: string,
-    { payload, properties: packed, qos, retain, clientId, username }: LastMessage,
+    { payload, properties: packed, qos, retain, clientId, username }: KeptMessage,
   ): TransformOutcome {
     const properties = packed && unpackProperties(packed);
     const input = { topic, buffer: payload, payloadStart: 0, payloadEnd: payload.length, retain, properties };
@@ -173,7 +173,7 @@ export class ConditionWatcher implements RuleKind, ConditionUser {
   }
 
   /** Reports on the message that `transform` has read last. The caller must change the row next. */
-  private report({ topic: from, sinceMs, passed }: Condition, isActive: boolean): void {
+  private report({ topic: from, sinceMs, passed }: TopicCondition, isActive: boolean): void {
     const { transform } = this;
     const { counts, output, rule } = this.context;
     const source = sourceFor(rule, from);
@@ -191,7 +191,7 @@ export class ConditionWatcher implements RuleKind, ConditionUser {
   }
 }
 
-function copyOf({ input, qos, origin: { clientId, username } }: RuleMessage): LastMessage {
+function copyOf({ input, qos, origin: { clientId, username } }: RuleMessage): KeptMessage {
   // A buffer from the shared pool would keep all of that alive.
   const payload = Buffer.alloc(input.payloadEnd - input.payloadStart);
   payload.set(input.buffer.subarray(input.payloadStart, input.payloadEnd));
