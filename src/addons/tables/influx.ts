@@ -20,7 +20,7 @@ import { type FieldMemory, FieldTypes } from './field-types.ts';
 import { InfluxAnswer } from './influx-answer.ts';
 import { LineEncoder } from './line-protocol.ts';
 import { Notices } from './notices.ts';
-import { NOTHING_DONE, parseBatch, type RowBatch, type RowWriter, unavailable, type WriteOutcome } from './writer.ts';
+import { NOTHING_DONE, parseRowAt, type RowBatch, type RowWriter, unavailable, type WriteOutcome } from './writer.ts';
 
 export type InfluxSettings = ServerSettings & Pick<TableConfig, 'name' | 'tags'>;
 
@@ -94,14 +94,14 @@ export class InfluxWriter implements RowWriter {
 
   private async writeRows(batch: RowBatch): Promise<WriteOutcome> {
     const { sentMs, types } = this;
-    const { rows, refused } = parseBatch(batch);
+    const refused = new Map<number, string>();
     types.beginBatch();
     for (;;) {
-      const { lines, indexes, skipped } = this.encode(rows, refused);
+      const { lines, indexes, skipped } = this.encode(batch, refused);
       const result = lines.length === 0 ? null : await this.post(`${lines.join('\n')}\n`);
       if (result !== null && !isAccepted(result)) {
-        for (const row of mayHaveWritten(result) ? rows : [])
-          if (row?.jobId && !sentMs.has(row.jobId)) remember(sentMs, row.jobId, row.timeMs, 2 * BATCH_POINTS);
+        for (const [i, jobId] of mayHaveWritten(result) ? batch.jobIds.entries() : [])
+          if (jobId && !sentMs.has(jobId)) remember(sentMs, jobId, batch.timesMs[i], 2 * BATCH_POINTS);
         if (!REJECTIONS.includes(result.status)) return this.failureOf(result);
         const answer = new InfluxAnswer(result.body);
         if ([...answer.conflicts()].filter(([field, type]) => types.learn(field, type)).length > 0) continue;
@@ -111,23 +111,24 @@ export class InfluxWriter implements RowWriter {
       }
       if (sentMs.size > 0) for (const jobId of batch.jobIds) sentMs.delete(jobId ?? '');
       if (skipped.size > 0) this.notices.once('TAB-EMPTY', {});
-      return { ...NOTHING_DONE, settled: rows.length, refused, skipped };
+      return { ...NOTHING_DONE, settled: batch.rows.length, refused, skipped };
     }
   }
 
   /** Returns the lines with the indexes of their rows, and the rows without a field. Adds to `refused`. */
   private encode(
-    rows: readonly (ParsedRow | null)[],
+    batch: RowBatch,
     refused: Map<number, string>,
   ): { readonly lines: string[]; readonly indexes: number[]; readonly skipped: Set<number> } {
     const encoded = { lines: [] as string[], indexes: [] as number[], skipped: new Set<number>() };
-    for (const [i, row] of rows.entries()) {
+    // One row at a time: thousands of parsed rows with many fields would keep the collector busy.
+    for (const i of batch.rows.keys()) {
       try {
-        const line = row && this.encoder.lineOf(this.asFirstSent(row));
+        const line = this.encoder.lineOf(this.asFirstSent(parseRowAt(batch, i)));
         if (line !== null) {
           encoded.lines.push(line);
           encoded.indexes.push(i);
-        } else if (row !== null) encoded.skipped.add(i);
+        } else encoded.skipped.add(i);
       } catch (error) {
         refused.set(i, errorText(error));
       }

@@ -60,7 +60,7 @@ export class LineEncoder {
     const { names, values } = row;
     const shape = this.shapeOf(names);
     const time = nanosecondsOf(row, shape.time);
-    let fields = '';
+    const fields: string[] = [];
     for (const [i, prefix] of shape.fields) {
       // Version 3 takes no field with the name of a tag.
       const value = names[i] === 'topic' && values[i] === values[shape.topic] ? null : this.valueOf(row, i);
@@ -70,17 +70,16 @@ export class LineEncoder {
       if (name !== column) this.notices.once('TAB-BESIDE', { column, field: name });
       if (type === 'float' && typeof value === 'bigint' && !isDouble(value))
         this.notices.once('TAB-ROUNDED', { column });
-      fields +=
-        (fields === '' ? ' ' : ',') + (name === column ? prefix : `${escapeName(name)}=`) + literalOf(value, type);
+      fields.push((name === column ? prefix : `${escapeName(name)}=`) + literalOf(value, type));
     }
-    if (fields === '') return null;
+    if (fields.length === 0) return null;
     let series = this.measurement;
     for (const [i, prefix] of shape.tags) {
       const value = values[i];
       const text = value === null ? '' : plainText(value);
       if (text !== '') series += prefix + escapeName(text);
     }
-    return `${series}${fields} ${time}`;
+    return `${series} ${fields.join(',')} ${time}`;
   }
 
   /** null if the point has no such field. */

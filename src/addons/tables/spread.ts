@@ -45,10 +45,11 @@ export class FieldSpreader {
     for (const given of Object.keys(spread)) {
       const isReserved = this.isReserved(given, row);
       if (!isReserved && row.names.includes(given)) continue;
-      const clean = this.types.typeOf(given) === undefined ? cleanName(given) : given;
+      const isKnown = this.types.typeOf(given) !== undefined;
+      const clean = isKnown ? given : cleanName(given);
       const name = isReserved || clean !== given ? rename(clean) : given;
       const member = spread[given];
-      if (this.types.typeOf(name) === undefined && room-- <= 0) {
+      if (!(isKnown && name === given) && this.types.typeOf(name) === undefined && room-- <= 0) {
         overflow.set(given, member);
         continue;
       }

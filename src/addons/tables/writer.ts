@@ -284,27 +284,12 @@ export class TableWriter implements RowWriter {
 }
 
 /** A row that cannot be read is null, and refused. */
-export function parseBatch({ rows, jobIds, timesMs, shownMs, outdated, nowMs }: RowBatch): Progress {
+export function parseBatch(batch: RowBatch): Progress {
+  const { rows, nowMs } = batch;
   const refused = new Map<number, string>();
-  const open = rows.map((text, i): ParsedRow | null => {
+  const open = rows.map((_, i): ParsedRow | null => {
     try {
-      const [members, spread] = splitRow(parseRow(text));
-      const [names, values] = [Object.keys(members), Object.values(members).map(readRowValue)];
-      const sorts = values.map((value, at) => sortOf(value, typeof members[names[at]] === 'object'));
-      const isMissing = (name: string, at: number): boolean => values[at] === null && members[name] !== null;
-      const time = members[names.find((name, at) => sorts[at] === 'time' && name.toLowerCase() === TIME) ?? ''];
-      return {
-        jobId: jobIds[i],
-        timeMs: timesMs[i],
-        shownMs: shownMs[i],
-        names,
-        values,
-        sorts,
-        spread,
-        missing: names.filter(isMissing),
-        isNow: isRecord(time) && typeof time.now === 'boolean' ? time.now : null,
-        outdated: outdated?.[i] ?? null,
-      };
+      return parseRowAt(batch, i);
     } catch (error) {
       // A value may also be nested too deeply for the stack.
       refused.set(i, errorText(error));
@@ -312,4 +297,25 @@ export function parseBatch({ rows, jobIds, timesMs, shownMs, outdated, nowMs }: 
     }
   });
   return { rows: [...open], open, refused, skipped: new Set(), nowMs, settled: 0 };
+}
+
+/** Throws if it is no row. */
+export function parseRowAt({ rows, jobIds, timesMs, shownMs, outdated }: RowBatch, i: number): ParsedRow {
+  const [members, spread] = splitRow(parseRow(rows[i]));
+  const [names, values] = [Object.keys(members), Object.values(members).map(readRowValue)];
+  const sorts = values.map((value, at) => sortOf(value, typeof members[names[at]] === 'object'));
+  const isMissing = (name: string, at: number): boolean => values[at] === null && members[name] !== null;
+  const time = members[names.find((name, at) => sorts[at] === 'time' && name.toLowerCase() === TIME) ?? ''];
+  return {
+    jobId: jobIds[i],
+    timeMs: timesMs[i],
+    shownMs: shownMs[i],
+    names,
+    values,
+    sorts,
+    spread,
+    missing: names.filter(isMissing),
+    isNow: isRecord(time) && typeof time.now === 'boolean' ? time.now : null,
+    outdated: outdated?.[i] ?? null,
+  };
 }

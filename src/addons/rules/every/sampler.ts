@@ -24,7 +24,7 @@ import type { HeldValue, HeldValues, ValueGroup } from './values.ts';
 /** The QoS of a sample, unless the rule has one. */
 export const SAMPLE_QOS = 1;
 /** Values in the samples that leave in one go. They take a few milliseconds, and then other work has its turn. */
-const BATCH_VALUES = 500;
+const BATCH_VALUES = 300;
 /** A search for values that no longer count reads them all, so there is at most one in this time. */
 const SWEEP_MS = 1000;
 /** Characters of a topic that the log shows. */
