@@ -109,9 +109,14 @@ async function staticImportsOf(entry: string): Promise<string[]> {
   return Object.keys(metafile.inputs);
 }
 
-it.each(['src/cli/run.ts', 'src/addons/rules/engine.ts'])('%s loads nothing of windows', async (entry) => {
-  expect((await staticImportsOf(entry)).filter((file) => file.includes('rules/windows/'))).toEqual([]);
-});
+it.each(['src/cli/run.ts', 'src/addons/rules/engine.ts'])(
+  '%s loads nothing of windows, every or for',
+  async (entry) => {
+    expect((await staticImportsOf(entry)).filter((file) => /rules\/(windows|every|for|states)\b/.test(file))).toEqual(
+      [],
+    );
+  },
+);
 
 it('every start needs no importer, and nothing of accounts, tokens or SCRAM', async () => {
   const files = await staticImportsOf('src/cli/run.ts');
