@@ -104,6 +104,7 @@ function choicesOf(key: Key<unknown>, plain: ConfigSchema): readonly ConfigSchem
   if (plain.type === 'integer') return [numberOf('integer', min, max), textOf(`\\+?${digits(min, max)}`)];
   if (plain.type === 'number') return [numberOf('number', min, max), textOf(decimals(min, max))];
   if (plain.type === 'string') return accepts(key, '0660') && !accepts(key, '0680') ? MODE : [anyText(key)];
+  if (plain.type === 'array') return [plain];
   if (type === 'size') return sizeOf(key, min, max);
   const units = key.doc.isRetention ? RETENTION_UNITS : DURATION_UNITS;
   if (type === 'duration' && unit === undefined)

@@ -53,7 +53,7 @@ test.each([
   ['to = "a/{item}"', []],
   ['window = 1m, each = payload, set.name = key', []],
   [`window = 1m, each = payload, where = "key == 'a'"`, []],
-  ['value = payload', ['rules.r.value: has no effect without window']],
+  ['value = payload', ['rules.r.value: has no effect without window or every']],
   ['window = 1d, each = "flatten(payload)", value = item, time = "payload.t", wait = 0, to = "a/{key}"', []],
   ['silent_for = 1m, where = "payload.t > 0", changed = "payload.t", by = 1, retain = true', []],
 ])('%s gives the warnings %j', async (keys, warnings) => {

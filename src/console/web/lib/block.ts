@@ -16,7 +16,7 @@ export type KeysOf<Block> = PathsIn<ValueOf<Block>>;
 
 const NO_PRESET = 'none';
 /** The type of `window`. Its times stand in one line, with commas between them. */
-const TIMES = 'duration or list of times';
+const TIMES = 'list of times or duration';
 
 export class BlockSchema {
   /** By their names within the block. */
@@ -65,7 +65,7 @@ export class BlockSchema {
   /** As it would be typed; "" if there is none. */
   defaultOf(key: string): string {
     const info = this.keys.get(key);
-    return info?.type.startsWith('duration') && typeof info.default === 'number'
+    return info?.type.endsWith('duration') && typeof info.default === 'number'
       ? `${info.default / 1000}s`
       : fieldText(info?.default);
   }
