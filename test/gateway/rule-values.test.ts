@@ -198,3 +198,12 @@ it.each([
   onTestFinished(() => void vi.unstubAllEnvs());
   expect(new ShiftCalendar({ minutes, zone }).boundsOf(Date.parse(time))).toEqual([start, end].map(Date.parse));
 });
+
+it('refuses "*" for an SQL table, in the file and at run time, and shows each', async () => {
+  const table = 'tables.t.path = "{dir}/rows.db"';
+  const plant = await Plant.with(table);
+  const put = await plant.gateway.rules.put('r', { from: 'a', set: { '*': 'payload' }, to_table: 't' });
+  expect(put).toMatchObject({ ok: false, problems: [{ pointer: '/set', message: expect.stringContaining('each =') }] });
+  plant.write(`${table}\nrules.r { from = a, set { "*" = payload }, to_table = t }`);
+  await expect(plant.reload()).rejects.toThrow('each =');
+});

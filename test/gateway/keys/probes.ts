@@ -458,7 +458,7 @@ const rules: Probe = {
   needs: {
     'rules.*.lenient': { 'rules.*.set': { m: 'payload.n' }, 'rules.*.to': 'dd/out/1' },
     'rules.*.silent_for': { 'rules.*.to': 'dd/out/1' },
-    'rules.*.for': { 'rules.*.to': 'dd/out/1', 'rules.*.where': 'true', 'rules.*.set': { active: 'active' } },
+    'rules.*.for': { 'rules.*.to': 'dd/out/1', 'rules.*.where': 'true', 'rules.*.set': { of: 'topic' } },
     'rules.*.every': { 'rules.*.to': 'dd/out/1', 'rules.*.hold': 0 },
     'rules.*.hold': { 'rules.*.to': 'dd/out/1', 'rules.*.every': '20s' },
     'rules.*.window': { 'rules.*.to': 'dd/out/1' },
