@@ -10,6 +10,7 @@ import { RowError } from './database.ts';
 import type { FieldType, FieldTypes, FieldValue } from './field-types.ts';
 import { isDouble, textOf } from './fit.ts';
 import type { Notices } from './notices.ts';
+import { FieldSpreader } from './spread.ts';
 import { serialOf } from './times.ts';
 
 const NS_PER_MS = 1_000_000;
@@ -42,6 +43,7 @@ export class LineEncoder {
   private readonly tags: readonly string[];
   private readonly types: FieldTypes;
   private readonly notices: Notices;
+  private readonly spreader: FieldSpreader;
   private shape: LineShape = { names: [], tags: [], fields: [], time: -1, topic: -1 };
 
   constructor(measurement: string, tags: readonly string[], types: FieldTypes, notices: Notices) {
@@ -49,14 +51,16 @@ export class LineEncoder {
     this.tags = tags;
     this.types = types;
     this.notices = notices;
+    this.spreader = new FieldSpreader(tags, types, notices);
   }
 
   /** null if the row has no field. Throws RowError if its time is none. */
-  lineOf(row: ParsedRow): string | null {
+  lineOf(given: ParsedRow): string | null {
+    const row = this.spreader.spread(given);
     const { names, values } = row;
     const shape = this.shapeOf(names);
     const time = nanosecondsOf(row, shape.time);
-    let fields = '';
+    const fields: string[] = [];
     for (const [i, prefix] of shape.fields) {
       // Version 3 takes no field with the name of a tag.
       const value = names[i] === 'topic' && values[i] === values[shape.topic] ? null : this.valueOf(row, i);
@@ -66,17 +70,16 @@ export class LineEncoder {
       if (name !== column) this.notices.once('TAB-BESIDE', { column, field: name });
       if (type === 'float' && typeof value === 'bigint' && !isDouble(value))
         this.notices.once('TAB-ROUNDED', { column });
-      fields +=
-        (fields === '' ? ' ' : ',') + (name === column ? prefix : `${escapeName(name)}=`) + literalOf(value, type);
+      fields.push((name === column ? prefix : `${escapeName(name)}=`) + literalOf(value, type));
     }
-    if (fields === '') return null;
+    if (fields.length === 0) return null;
     let series = this.measurement;
     for (const [i, prefix] of shape.tags) {
       const value = values[i];
       const text = value === null ? '' : plainText(value);
       if (text !== '') series += prefix + escapeName(text);
     }
-    return `${series}${fields} ${time}`;
+    return `${series} ${fields.join(',')} ${time}`;
   }
 
   /** null if the point has no such field. */

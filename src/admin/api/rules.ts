@@ -50,6 +50,10 @@ const RULE_FIELDS = {
   silent: v.optional(INT),
   series: v.optional(INT),
   untimed: v.optional(INT),
+  groups: v.optional(INT),
+  values: v.optional(INT),
+  active: v.optional(INT),
+  waiting: v.optional(INT),
   etag: v.optional(TEXT),
 };
 /** The other members are the keys of the rule's block. */
@@ -110,12 +114,14 @@ const ONE_OUTCOME = {
 const ITEM_OUTCOME = v.object({ key: TEXT, ...ONE_OUTCOME });
 export type ItemOutcomeJson = TypeOf<typeof ITEM_OUTCOME>;
 
-/** `items` with `each`, and `after_ms` and `without_last` with `silent_for`: see RuleTrial. */
+/** `items` with `each`, `after_ms` and `without_last` with `silent_for`, `for_ms` and `every_ms`: see RuleTrial. */
 const OUTCOME = {
   ...ONE_OUTCOME,
   items: v.optional(arrayOf(ITEM_OUTCOME)),
   after_ms: v.optional(INT),
   without_last: v.optional(TEXT),
+  for_ms: v.optional(INT),
+  every_ms: v.optional(INT),
 };
 const RULE_OUTCOME = v.object(OUTCOME);
 export type RuleOutcomeJson = TypeOf<typeof RULE_OUTCOME>;
@@ -138,6 +144,10 @@ function shown({
   silent,
   series,
   untimed,
+  groups,
+  values,
+  active,
+  waiting,
   config,
 }: RunningRuleView): RuleStatusJson {
   const error =
@@ -148,10 +158,12 @@ function shown({
   const counts = { matched, passed, dropped: { ...dropped }, ...(watched !== undefined && { watched, silent }) };
   const nulls = failedColumns === undefined ? {} : { failed_columns: failedColumns };
   const windows = series === undefined ? {} : { series, untimed };
+  const held = { ...(groups !== undefined && { groups, values }), ...(active !== undefined && { active, waiting }) };
   return {
     ...counts,
     ...nulls,
     ...windows,
+    ...held,
     last_error: error,
     ...document,
     name,
@@ -170,11 +182,13 @@ function wanted(document: JsonObject): JsonObject {
   return Object.fromEntries(Object.entries(document).filter(([name, value]) => isKey(name) && value !== null));
 }
 
-function triedFields({ items, afterMs, withoutLast, ...result }: RuleTrial): RuleOutcomeJson {
+function triedFields({ items, afterMs, withoutLast, forMs, everyMs, ...result }: RuleTrial): RuleOutcomeJson {
   return {
     ...outcomeFields(result),
     ...(items && { items: items.map(({ key, ...item }) => ({ key, ...outcomeFields(item) })) }),
     ...(afterMs !== undefined && { after_ms: afterMs }),
+    ...(forMs !== undefined && { for_ms: forMs }),
+    ...(everyMs !== undefined && { every_ms: everyMs }),
     ...(withoutLast !== undefined && { without_last: Buffer.from(withoutLast).toString() }),
   };
 }
@@ -191,7 +205,7 @@ function liveRow({ topic, qos, payload }: RuleSample, result: RuleTrial): LiveOu
 
 function hasWindow(rules: RuleControl, rule: string | JsonObject): boolean {
   const document = typeof rule === 'string' ? rules.list().find(({ name }) => name === rule)?.config : rule;
-  return Number.parseFloat(String(document?.window)) > 0;
+  return Array.isArray(document?.window) || Number.parseFloat(String(document?.window)) > 0;
 }
 
 /** A window sums up the messages of a topic, so they are tried together. */

@@ -18,6 +18,7 @@ import type { TargetKind } from '../../base/receivers.ts';
 import type { Taps } from '../../bridge/nng/taps.ts';
 import type { Engine } from '../../broker/broker.ts';
 import { looseEnds } from '../../config/build/rules.ts';
+import { spreadProblem } from '../../config/build/tables.ts';
 import type { Config, Loaded } from '../../config/config.ts';
 import { type DocumentProblem, readRule, ruleDocument } from '../../config/documents.ts';
 import { valueAt } from '../../config/keep.ts';
@@ -25,7 +26,7 @@ import { skippedRule } from '../../config/nanomq/refused-rules.ts';
 import { ConfigError, formatProblem, type Problem } from '../../config/problem.ts';
 import type { RuleConfig } from '../../config/rules.ts';
 import { isTree, type Tree } from '../../config/tree.ts';
-import { UNSENT_TABLE, WINDOW_TABLE } from '../../mqtt/client-id.ts';
+import { UNSENT_TABLE } from '../../mqtt/client-id.ts';
 import type { Common, Part, Prepared, Transition } from '../lifecycle.ts';
 import { type Edit, type EditedBlock, type Editor, withNamed } from '../manage/edits.ts';
 import { planRemoval, planRule } from '../manage/kept-block.ts';
@@ -99,8 +100,7 @@ export class RulesControl implements RuleControl, Part {
       ([name, rows]) => name.startsWith(UNSENT_TABLE) && rows.size > 0,
     );
     const engine = config.rules.length === 0 && unsent.length === 0 ? this.engine : await this.load();
-    if (rules.some(({ windowMs }) => windowMs > 0) || unsent.some(([name]) => name.startsWith(WINDOW_TABLE)))
-      await engine?.loadWindows();
+    await engine?.load(rules);
     if (dryRun) effects.warnings.push(...(engine?.forecast(rules.map(optionsOf)) ?? []));
     // A rule that is only switched off keeps its topics, so that switching it on repeats no alarm.
     const watching = config.rules.filter(({ silentForMs }) => silentForMs > 0);
@@ -164,9 +164,13 @@ export class RulesControl implements RuleControl, Part {
     const read = readRule(name, document as Tree);
     if (!read.ok) return { ok: false, why: 'invalid', problems: read.problems };
     const problems: RuleProblem[] = (await this.load()).check([optionsOf(read.value)]);
-    const { enable, toTable } = read.value;
-    if (enable && toTable !== '' && !this.parts.editor.loaded.config.tables.some((table) => table.name === toTable))
-      problems.push({ key: 'to_table', text: 'there is no such table' });
+    const { enable, toTable, set } = read.value;
+    if (enable && toTable !== '') {
+      const table = this.parts.editor.loaded.config.tables.find((one) => one.name === toTable);
+      const spread = table === undefined ? null : spreadProblem(set, table);
+      if (table === undefined) problems.push({ key: 'to_table', text: 'there is no such table' });
+      if (spread !== null) problems.push({ key: 'set', text: spread });
+    }
     if (problems.length > 0) return { ...wrong(problems), why: 'invalid' };
     return this.parts.editor.edit(`rule ${name} changed`, keep, caution, ({ config: { bridges, webhook } }) => {
       const ends = looseEnds(read.value, (type, own) => bridges.nng[type].some((one) => one.name === own), !!webhook);
@@ -220,9 +224,9 @@ export class RulesControl implements RuleControl, Part {
     return read.ok ? { ok: true, options: optionsOf(read.value) } : { ok: false, problems: [...read.problems] };
   }
 
-  private async loadFor({ windowMs }: RuleOptions): Promise<Rules> {
+  private async loadFor(options: RuleOptions): Promise<Rules> {
     const engine = await this.load();
-    if (windowMs > 0) await engine.loadWindows();
+    await engine.load([options]);
     return engine;
   }
 
