@@ -85,12 +85,13 @@ export class LineEncoder {
   /** null if the point has no such field. */
   private valueOf({ names, values, sorts }: ParsedRow, i: number): FieldValue | null {
     const given = values[i];
-    // A word for a missing value must not make a field one of text, but it is a value like any other in such a field.
-    if (given === null || (sorts[i] === 'null' && this.types.typeOf(names[i]) !== 'string')) return null;
+    // A field of text takes any text as it is, even "none" or "1.10". But those must not make a field one of text.
+    const holdsText = typeof given === 'string' && this.types.typeOf(names[i]) === 'string';
+    if (given === null || (sorts[i] === 'null' && !holdsText)) return null;
     if (typeof given === 'boolean') return given;
     if (typeof given === 'number' || typeof given === 'bigint') return Number.isFinite(Number(given)) ? given : null;
     const text = plainText(given);
-    return typeof given === 'string' && !this.types.isText(names[i]) ? (numberIn(text) ?? text) : text;
+    return typeof given === 'string' && !holdsText && !this.types.isText(names[i]) ? (numberIn(text) ?? text) : text;
   }
 
   private shapeOf(names: readonly string[]): LineShape {

@@ -184,7 +184,8 @@ describe.skipIf(!hasInflux)('a table (needs influxd)', () => {
     );
 
   it.each<[string, unknown[], object[]]>([
-    ['erring', ['error', 5, '6'], [{ v: 'error' }, { v_number: 5 }, { v_number: 6 }]],
+    ['erring', ['error', 5, 6], [{ v: 'error' }, { v_number: 5 }, { v_number: 6 }]],
+    ['versions', ['1.9.3', '1.10', '007'], [{ v: '1.9.3' }, { v: '1.10' }, { v: '007' }]],
     ['quoted', ['4', 5, '5.0', 'unknown', 'off'], [{ v: 4 }, { v: 5 }, { v: 5 }, { v_text: 'off' }]],
     ['modes', ['none', 'boost', 'none', ''], [{ v: 'boost' }, { v: 'none' }, { v: '' }]],
   ])('writes the values of %s: %j', async (table, values, points) => {
@@ -213,6 +214,13 @@ describe.skipIf(!hasInflux)('a table (needs influxd)', () => {
     await use('taken');
     await send('taken', [{ n: 2 }, { n: 2.5 }, { n: '3' }]);
     expect(await fieldsOf('taken')).toEqual([{ n: 1 }, { n: 2 }, { n_number: 2.5 }, { n: 3 }]);
+  });
+
+  it('goes on with quoted numbers as text where the server has text', async () => {
+    await write('cards n="04A3B2C1"');
+    await use('cards');
+    await send('cards', [{ n: '00123456' }, { n: '12345E12' }]);
+    expect(await fieldsOf('cards')).toEqual([{ n: '04A3B2C1' }, { n: '00123456' }, { n: '12345E12' }]);
   });
 
   it('remembers a type into a new shard and a new writer, until the expression changes', async () => {
