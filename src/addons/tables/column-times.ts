@@ -1,6 +1,7 @@
 // Where several rules fill different columns of a keyed row, the row's one time cannot say whether a value is old: a
 // worker may lag behind another rule, and a device's clock behind the gateway's. So this writer remembers the time of
-// each column, and tells the one behind it which values of a row are outdated.
+// each column, and tells the one behind it which values of a row are outdated. It does the same for a key whose
+// row has been given its arrival in place of a time from 1970, since the device's next times may lie before that.
 //
 //   table  TIMES_TABLE and the name of the table
 //   key    the values of the row's key, as JSON or as its digest
@@ -42,18 +43,19 @@ export class ColumnTimes implements RowWriter {
 
   async write(batch: RowBatch): Promise<WriteOutcome> {
     const { writer, state } = this.parts;
-    if (!this.isShared) {
+    const { isShared } = this;
+    if (!isShared && !this.hasOwnTimes) {
       state.clear(this.table);
       return writer.write(batch);
     }
     const { rows } = parseBatch(batch);
     const draft = new Map<string, TimesByColumn>();
-    const outdated = rows.map((row) => this.judge(row, draft, batch.nowMs));
+    const outdated = rows.map((row) => this.judge(row, draft, batch.nowMs, isShared));
     const outcome = await writer.write({ ...batch, outdated });
     // Only what is in the table may outdate other rows.
     const written = new Map<string, TimesByColumn>();
     for (const [i, row] of rows.slice(0, outcome.settled).entries())
-      if (!outcome.refused.has(i)) this.judge(row, written, batch.nowMs);
+      if (!outcome.refused.has(i)) this.judge(row, written, batch.nowMs, isShared);
     for (const [key, times] of written) state.put(this.table, key, JSON.stringify([...times]));
     const stored = state.all.get(this.table) ?? new Map<string, string>();
     for (const key of stored.keys()) {
@@ -75,7 +77,12 @@ export class ColumnTimes implements RowWriter {
     return this.parts.writer.close();
   }
 
-  /** Otherwise the time in the table says it all. */
+  private get hasOwnTimes(): boolean {
+    const hasTime = ({ columns }: FillingRule): boolean => columns.some(({ name }) => name.toLowerCase() === TIME);
+    return !this.key.includes(TIME) && this.parts.rules().some(hasTime);
+  }
+
+  /** Whether the rules fill different columns. */
   private get isShared(): boolean {
     const shapes = this.parts.rules().map(({ columns }) => this.valueColumns(columns.map(({ name }) => name)));
     return !this.key.includes(TIME) && new Set(shapes.map((names) => names.sort().join('\0'))).size > 1;
@@ -86,14 +93,22 @@ export class ColumnTimes implements RowWriter {
   }
 
   /** Adds the row to `latest`, which has the keys that differ from the store. Returns ParsedRow.outdated. */
-  private judge(row: ParsedRow | null, latest: Map<string, TimesByColumn>, nowMs: number): string[] | null {
+  private judge(
+    row: ParsedRow | null,
+    latest: Map<string, TimesByColumn>,
+    nowMs: number,
+    isShared: boolean,
+  ): string[] | null {
     const time = row && keyedTimeOf(row);
     if (row === null || time === null || !Number.isFinite(time.timeMs)) return null;
     const key = this.keyOf(row);
     const times = new Map(latest.get(key) ?? this.stored(key));
+    // The time in the table says it all.
+    if (!isShared && !time.isUnset && times.size === 0) return null;
     const columns = this.valueColumns(row.names);
     const outdated = time.isUnset ? [] : columns.filter((name) => isOlder(time.timeMs, times.get(name), nowMs));
-    for (const name of columns) if (!outdated.includes(name)) times.set(name, time.timeMs);
+    for (const name of columns)
+      if (!outdated.includes(name)) times.set(name, time.isUnset ? (times.get(name) ?? 0) : time.timeMs);
     latest.set(key, times);
     return outdated.length === columns.length ? null : outdated;
   }

@@ -122,6 +122,29 @@ export function keyContract(rig: TableRig, isServer = true): void {
     },
   );
 
+  it.each(['alone', 'shared'])('follows a clock that is hours behind, after a time from 1970: %s', async (kind) => {
+    const table = `behind_${kind}`;
+    const other = `rules.heat { from = heat, to_table = ${table}, set { d = "1", b = "payload", time = now } }`;
+    await rig.bench.use(
+      `${tableConf(table, `${rig.db.keys()}, key = d`, 'd = "payload.d", a = "payload.a", time = "payload.t"')}
+      ${kind === 'shared' ? other : ''}`,
+    );
+    const t = Math.floor(Date.now() / 1000) - 7 * 3600;
+    const sendAt = (...times: number[]): Promise<unknown> =>
+      send(
+        table,
+        times.map((one) => ({ d: 1, a: one, t: one })),
+      );
+    for (const time of [t, 9, t + 20, t + 30]) {
+      await sendAt(time);
+      expect(await rowsOf(table, 'a')).toEqual([[String(time)]]);
+    }
+    await sendAt(t + 25);
+    expect(await rowsOf(table, 'a')).toEqual([[String(t + 30)]]);
+    await sendAt(t + 40, 8, t + 60, t + 50);
+    expect(await rowsOf(table, 'a')).toEqual([[String(t + 60)]]);
+  });
+
   it('lets a rule that lags fill its own columns, whatever another has written, also after a reload', async () => {
     const { bench, db } = rig;
     const conf = (keys: string): string =>
