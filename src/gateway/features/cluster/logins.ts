@@ -11,6 +11,7 @@ export class StandbyLogins {
   private readonly parts: Pick<RehearsalParts, 'db' | 'leaseMs' | 'withKept'>;
   private seen: { readonly own: Loaded; readonly files: string | null; readonly kept?: string } | null = null;
   private running: Promise<void> | null = null;
+  private next: Promise<void> | null = null;
 
   constructor(parts: StandbyLogins['parts']) {
     this.parts = parts;
@@ -22,6 +23,16 @@ export class StandbyLogins {
       this.running = null;
     });
     return this.running;
+  }
+
+  /** Like update(), but a running one does not count, since it may have asked before a revocation. */
+  refresh(own: Loaded, status: () => Promise<BrokerStatus | undefined>): Promise<void> {
+    if (this.running === null) return this.update(own, status);
+    this.next ??= this.running.then(() => {
+      this.next = null;
+      return this.update(own, status);
+    });
+    return this.next;
   }
 
   private async follow(own: Loaded, status: () => Promise<BrokerStatus | undefined>): Promise<void> {

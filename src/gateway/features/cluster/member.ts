@@ -356,8 +356,15 @@ export class ClusterMember implements Service {
   /** The owner may have revoked a login since the last tick. */
   private async followOwner(): Promise<void> {
     const own = this.gateway?.movingState()?.confirmed ?? this.loaded;
-    const status = async () => (typeof this.status === 'string' ? undefined : this.lease.status());
-    await within(this.parts.clock, GRACE_MS, this.logins.update(own, status));
+    // Only the wait for a silent database is limited. A change that it has reported is read, however long that takes.
+    await this.logins.refresh(own, async () => {
+      let status: BrokerStatus | undefined;
+      const ask = async (): Promise<void> => {
+        status = await this.lease.status();
+      };
+      if (typeof this.status !== 'string') await within(this.parts.clock, GRACE_MS, ask());
+      return status;
+    });
   }
 
   private async settle(): Promise<boolean> {

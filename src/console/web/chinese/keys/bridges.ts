@@ -46,8 +46,8 @@ export const BRIDGE_KEYS: Readonly<Record<string, string>> = {
     'JSON 的成员 qos、retain、time 和 properties 是否生效；帧不含主题时，成员 topic 也生效。',
   'Separator between topic and payload, any UTF-8 text; empty = "/". Write a NUL as \\u0000.':
     '主题与消息内容之间的分隔符，任意 UTF-8 文本；空 = "/"。NUL 写作 \\u0000。',
-  'Highest QoS used by the rule. Above 0, the publisher is acknowledged only once the frame is queued for every peer. Absent = as published if the bridge has a spool, otherwise 0.':
-    '规则使用的最高 QoS。大于 0 时，帧进入每个对端的队列后才确认发布者。未设置 = 桥接有暂存区时与发布时相同，否则为 0。',
+  'Highest QoS used by the rule. Above 0, the publisher is acknowledged only once the frame is queued for every peer. Absent = as published if the bridge has a spool. Without one, no publisher waits for a peer, and a push or pair stores the messages of QoS 1 and 2 that have to wait.':
+    '规则使用的最高 QoS。大于 0 时，帧进入每个对端的队列后才确认发布者。未设置 = 桥接有暂存区时与发布时相同。没有暂存区时，发布者不等待对端，push 或 pair 会存储必须等待的 QoS 1 和 2 消息。',
   'any: also publishes with RETAIN. live: only publishes without RETAIN. retained: as any, and the stored messages to each new peer (push: to the first).':
     'any：也包括带 RETAIN 的发布。live：仅不带 RETAIN 的发布。retained：同 any，且把已保存的保留消息发给每个新对端（push：第一个对端）。',
   'Origin of the messages. mqtt: excludes messages from other bridges.': '消息的来源。mqtt：不包括来自其他桥接的消息。',
@@ -128,8 +128,8 @@ export const BRIDGE_KEYS: Readonly<Record<string, string>> = {
   'Keep alive. 0 = none.': '保活时间。0 = 不使用。',
   'Longest delay between two attempts to connect. After a refused password or certificate: up to a minute.':
     '两次连接尝试之间的最长延迟。密码或证书被拒绝后：最长一分钟。',
-  'Start a clean session at the remote broker. With a clientid, the default is false.':
-    '在远程代理上开始一个清除会话。设置了 clientid 时，默认值为 false。',
+  'Start a clean session at the remote broker. With a clientid and one server, the default is false.':
+    '在远程代理上开始一个清除会话。设置了 clientid 且只有一个服务器时，默认值为 false。',
   'Also make the subscriptions of local clients at the remote broker.': '也在远端代理进行本地客户端的订阅。',
   'Queue messages while the remote broker is unreachable.': '远端 Broker 不可达时将消息排队。',
   'Topic of the batches at the remote broker. Give each gateway its own.':
