@@ -229,7 +229,8 @@ export class Gateway implements Service {
   /** Null unless the gateway is ready. */
   movingState(): MovingState | null {
     if (this.state !== 'ready') return null;
-    return { confirmed: this.current.confirmed, accounts: this.list.access.control.accounts };
+    const { confirmed, revision } = this.current;
+    return { confirmed, revision, accounts: this.list.access.control.accounts };
   }
 
   /**

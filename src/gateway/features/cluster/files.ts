@@ -19,6 +19,7 @@ export class MovingFiles {
   private readonly stored: Map<string, string>;
   private readonly put: (name: Name, text: string) => Promise<void>;
   private readonly load: LoadKept;
+  private revision: object | null = null;
   private book: object | null = null;
 
   constructor(stored: Map<string, string>, put: MovingFiles['put'], load: LoadKept) {
@@ -41,7 +42,7 @@ export class MovingFiles {
   }
 
   /** Copies what has changed to the database. One call at a time. */
-  async share({ confirmed, accounts }: MovingState): Promise<void> {
+  async share({ confirmed, revision, accounts }: MovingState): Promise<void> {
     if (accounts !== null && accounts.book !== this.book) {
       const { book } = accounts;
       // A gateway that has never had accounts must not replace those of a site that moves in later.
@@ -50,7 +51,7 @@ export class MovingFiles {
     }
     // During a trial, the file of kept changes takes only revoked logins, and a standby must not wait for those.
     const loaded = confirmed ?? this.shared?.loaded;
-    if (loaded === undefined || confirmed === this.shared?.loaded) return;
+    if (loaded === undefined || (confirmed === this.shared?.loaded && revision === this.revision)) return;
     const files = movingPaths(loaded);
     for (const name of ['secret', 'realms'] as const) {
       const text = await textOf(files[name]);
@@ -62,6 +63,7 @@ export class MovingFiles {
       this.load([], kept, loaded);
       await this.store('kept', kept);
     }
+    this.revision = revision;
     if (confirmed !== null) this.shared = { loaded, kept };
   }
 

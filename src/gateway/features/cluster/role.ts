@@ -24,5 +24,7 @@ export interface ClusterRole extends ClusterControl {
 export interface MovingState {
   /** null while the files are not in force for good: on trial, or taken back. */
   readonly confirmed: Loaded | null;
+  /** A new object after each change, and again when a revoked login is saved, which is after it comes into force. */
+  readonly revision: object;
   readonly accounts: Accounts | null;
 }
