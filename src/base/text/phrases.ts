@@ -163,6 +163,7 @@ export const PHRASES = {
   ruleGoes: 'the rule for {rule} would be removed',
   sessionsEndSooner: 'the absent sessions of {receivers} would end sooner, within {n} s',
   ruleStranded: 'the rule {name} would lose a bridge or the webhook that it needs',
+  anonymousOpened: 'no source of users is left, so clients without a login get in; set auth.allow_anonymous = false',
   usersRevived: '{users} could log in again with the password that a file or auth.password has for that name',
   usersSilenced: '{users} could log in, but neither publish nor subscribe, for lack of an account and of an ACL',
   cutMore: 'and {n} more cuts',
@@ -171,7 +172,8 @@ export const PHRASES = {
   anybodyHere: 'anybody who reaches this listener can connect',
   brokenList: 'this begins like a list in JSON, but is none; you can also write one item on each line',
   adminFirst: 'the console would then need a login; first add an admin on its page Security',
-  firstUser: 'make the first user with: tidegate ctl user set admin --role admin --keep',
+  firstUser:
+    'make the first user as root or as the account of the gateway: tidegate ctl user set admin --role admin --keep',
   noAdmin: 'there would be no admin',
   userName: 'a name must consist of at most 64 letters, digits, _ and -',
   repubName: "this name is reserved for NanoMQ's block rules.repub",
