@@ -38,7 +38,7 @@ describe.skipIf(NOT_ROOT !== '')(`a second account of the machine${NOT_ROOT}`, (
     expect((await asNobody(site, 'GET', '/me')).data).toMatchObject({ role: 'operator', username: `uid ${NOBODY}` });
     expect(await asNobody(site, 'POST', '/config', REDIRECT)).toMatchObject({
       status: 403,
-      message: expect.stringContaining('tidegate ctl user set admin'),
+      message: expect.stringMatching(/as root .*tidegate ctl user set admin/),
     });
     expect(site.config.bridges.mqtt[0].server).toBe('mqtt-tcp://127.0.0.1:1');
     expect((await asNobody(site, 'POST', '/mqtt/publish', { topic: 'a', payload: 'b' })).status).toBe(200);

@@ -132,8 +132,8 @@ export const ADMIN_WORDS: Readonly<Record<string, string>> = {
   'listener {n}': '监听器 {n}',
   'any address': '任意地址',
   'address {n}': '地址 {n}',
-  'This console has no user yet. Make the first one on its own machine:':
-    '此控制台还没有用户。请在网关所在的机器上创建第一个用户：',
+  'This console has no user yet. Make the first one as root on its machine:':
+    '此控制台还没有用户。请在网关所在的机器上以 root 身份创建第一个用户：',
   'This was removed meanwhile, so nothing is saved.': '此项已被删除，因此没有保存任何内容。',
   'This was changed meanwhile, so nothing is saved. Open it again to see the change.':
     '此项已被修改，因此没有保存任何内容。请重新打开以查看修改。',
@@ -180,8 +180,8 @@ export const ADMIN_WORDS: Readonly<Record<string, string>> = {
   'only the topics': '仅限主题',
   '{n} removed.': '已删除 {n}。',
   'Only the newest {n} are shown.': '仅显示最新的 {n} 条。',
-  'Without a login, only root and the account of the gateway are admins. Make the first user with:':
-    '未设登录时，只有 root 和网关自己的账户是管理员。请在其所在机器上创建第一个用户：',
+  'Without a login, only root and the account of the gateway are admins. Make a first user as root:':
+    '未设登录时，只有 root 和网关自己的账户是管理员。请以 root 身份创建第一个用户：',
   'No login: root and the account of the gateway are admins, and other accounts of this machine are operators.':
     '无需登录：root 和网关自己的账户是管理员，本机的其他账户是操作员。',
   series: '个序列',

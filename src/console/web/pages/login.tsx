@@ -51,7 +51,7 @@ export function LoginPage({ again = false }: { readonly again?: boolean }) {
           </div>
           {isEmpty && (
             <p class="note">
-              {t('This console has no user yet. Make the first one on its own machine:')} <code>{FIRST_USER}</code>
+              {t('This console has no user yet. Make the first one as root on its machine:')} <code>{FIRST_USER}</code>
             </p>
           )}
           {token === null ? (

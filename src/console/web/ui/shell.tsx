@@ -174,7 +174,7 @@ function Console({ user, active }: { readonly user: MeJson; readonly active: boo
         <h1>{current.title}</h1>
         {user.via === 'open' && user.role !== 'admin' && (
           <p class="note">
-            {t('Without a login, only root and the account of the gateway are admins. Make the first user with:')}{' '}
+            {t('Without a login, only root and the account of the gateway are admins. Make a first user as root:')}{' '}
             <code>{FIRST_USER}</code>
           </p>
         )}
