@@ -1,6 +1,6 @@
 // `check` and `doctor` report what only the parts of a gateway find, and start none of them.
 import { once } from 'node:events';
-import { readdirSync } from 'node:fs';
+import { chownSync, readdirSync } from 'node:fs';
 import net, { type AddressInfo } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
 import { runCli } from '../../src/cli/cli.ts';
@@ -39,6 +39,18 @@ test.for([
   expect([code, text]).toEqual([78, expect.stringMatching(why)]);
   expect(text).not.toMatch(/: ok|passwd -U/);
   expect((await run('check --files', conf, files)).code).toBe(0);
+});
+
+test('check runs no code of a plugin, which may need what the running gateway holds', async () => {
+  const plugin = 'throw new Error("the port is in use");\nexport default { authorizePublish: () => true };';
+  expect((await run('check', 'plugins = [a.mjs]', { 'a.mjs': plugin })).code).toBe(0);
+});
+
+test.runIf(process.getuid?.() === 0)("check as root accepts a plugin of the service's account", async () => {
+  const site = new Site();
+  onTestFinished(() => site.remove());
+  chownSync(site.write('a.mjs', 'export default { authorizePublish: () => true };'), 65534, 65534);
+  expect(await runCli(['check', '-c', site.write('site.conf', 'plugins = [a.mjs]')], fakeIo())).toBe(0);
 });
 
 test('check names the accounts without a role beside an ACL file', async () => {

@@ -12,7 +12,7 @@ import { Port } from '../../../transport/ports.ts';
 import { refuseDuplicates } from '../../addresses.ts';
 import { existingParent } from '../../manage/kept.ts';
 import { missingPackages } from '../../manage/packages.ts';
-import { tryPlugins } from '../plugins/try-out.ts';
+import { inspectPlugins, tryPlugins } from '../plugins/try-out.ts';
 
 /** Throws for what would stop a start on `next`, except where `before` or the present start has the same values. */
 export async function checkStart(started: Loaded, before: Loaded, next: Loaded): Promise<void> {
@@ -44,10 +44,10 @@ export async function whyNoStart(loaded: Loaded): Promise<string | null> {
   return (await import('../../manage/dry-start.ts')).startProblem(loaded);
 }
 
-/** Like whyNoStart(), for `check`: packages and plugins are tried too. */
+/** Like whyNoStart(), for `check`: packages and the files of plugins are examined too. */
 export async function whyNoFirstStart(loaded: Loaded): Promise<string | null> {
   const [lacking] = packagesOf(loaded);
-  return lacking?.join(': ') ?? (await whyNoStart(loaded)) ?? tryPlugins(loaded).then(() => null, errorText);
+  return lacking?.join(': ') ?? (await whyNoStart(loaded)) ?? inspectPlugins(loaded).then(() => null, errorText);
 }
 
 function tryFiles(files: readonly (readonly [string, string])[]): void {

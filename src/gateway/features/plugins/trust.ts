@@ -24,6 +24,11 @@ function othersMayWrite(found: Stats): boolean {
 class Inspection {
   private readonly checked = new Set<string>();
   private readonly followed = new Set<string>();
+  private readonly uid: number | undefined;
+
+  constructor(uid: number | undefined) {
+    this.uid = uid;
+  }
 
   /** Checks a module and its imports. Returns its real path. */
   module(file: string): string {
@@ -65,7 +70,7 @@ class Inspection {
   private check(real: string): string {
     for (let at = real; !this.checked.has(at); at = path.dirname(at)) {
       const found = lstatSync(at);
-      if (found.uid !== 0 && found.uid !== process.getuid?.()) throw new Error(`${at} belongs to another user`);
+      if (found.uid !== 0 && found.uid !== this.uid) throw new Error(`${at} belongs to another user`);
       if (othersMayWrite(found)) throw new Error(`${at} can be changed by others (chmod go-w)`);
       this.checked.add(at);
     }
@@ -73,10 +78,13 @@ class Inspection {
   }
 }
 
-/** Returns the plugin's real path if no other user can modify its code. Throws CFG-INVALID. */
-export function trusted(file: string): string {
+/**
+ * Returns the plugin's real path if no other user can modify its code. Throws CFG-INVALID.
+ * @param uid the user that is to run it
+ */
+export function trusted(file: string, uid = process.getuid?.()): string {
   try {
-    return new Inspection().module(file);
+    return new Inspection(uid).module(file);
   } catch (error) {
     throw new GatewayError('CFG-INVALID', `plugins: ${file} is not loaded: ${errorText(error)}`, error);
   }

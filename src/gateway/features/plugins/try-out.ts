@@ -1,7 +1,10 @@
 // Finds out whether a start could load the plugins of a configuration, without running their hooks.
+import { execFile } from 'node:child_process';
 import { once } from 'node:events';
+import { statSync } from 'node:fs';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { promisify } from 'node:util';
 import { Worker } from 'node:worker_threads';
 import { errorText, GatewayError } from '../../../base/errors.ts';
 import type { Loaded } from '../../../config/config.ts';
@@ -16,6 +19,22 @@ export function pluginFiles({ config, files }: Loaded): string[] {
 /** Throws CFG-INVALID. */
 export async function tryPlugins(loaded: Loaded): Promise<void> {
   for (const file of pluginFiles(loaded)) await tryPlugin(trusted(file));
+}
+
+/**
+ * Like tryPlugins(), but runs none of their code, which may need a port or a device that the running gateway holds.
+ * Root may be asking on behalf of a service, so the owner of a plugin then stands for the gateway's user.
+ */
+export async function inspectPlugins(loaded: Loaded): Promise<void> {
+  for (const file of pluginFiles(loaded)) {
+    const real = trusted(file, process.getuid?.() || statSync(file, { throwIfNoEntry: false })?.uid);
+    // Node.js checks the syntax of JavaScript only.
+    if (!/\.[cm]?js$/.test(real)) continue;
+    await promisify(execFile)(process.execPath, ['--check', real]).catch((error: Error) => {
+      const why = /^SyntaxError: .*/m.exec(error.message)?.[0] ?? errorText(error);
+      throw new GatewayError('CFG-INVALID', `plugins: ${file}: ${why}`, error);
+    });
+  }
 }
 
 /** Imports it in a thread, since a process never forgets a module. Its function is not called. */
