@@ -3,7 +3,7 @@
 // with # in the first column. As in mosquitto, lines without a colon, including blank ones, are skipped.
 
 import { asItLooks } from '../base/text/user-text.ts';
-import { FOREIGN_HASH, looksForeign, missingPackage, type PasswordHash, parseHash } from '../formats/password-hash.ts';
+import { FOREIGN_HASH, mayBeForeign, missingPackage, type PasswordHash, parseHash } from '../formats/password-hash.ts';
 import { lineError, readTextFile, type TextFile, trim } from './text-file.ts';
 
 export interface PasswordEntry {
@@ -41,7 +41,7 @@ export function parsePasswordFile(file: TextFile): PasswordFile {
     const hash = parseHash(encoded);
     if (typeof hash === 'string') {
       // Some hashes contain colons.
-      const isForeign = [encoded, trim(text.slice(text.indexOf(':') + 1))].some(looksForeign);
+      const isForeign = [encoded, trim(text.slice(text.indexOf(':') + 1))].some(mayBeForeign);
       throw lineError(file.path, line, isForeign ? FOREIGN_HASH : encoded.startsWith('$') ? hash : `${hash}; ${PLAIN}`);
     }
     const twin = users.get(name);

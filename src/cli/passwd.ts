@@ -12,7 +12,7 @@ import { replaceFile } from '../base/system/replace-file.ts';
 import { systemErrorText } from '../base/system/system-error.ts';
 import { decodeText, HAS_NUL } from '../base/text/user-text.ts';
 import { HASH_FORMATS, type HashFormat, MOST_ITERATIONS, PBKDF2 } from '../formats/hash-formats.ts';
-import { FOREIGN_HASH, looksForeign, looksHashed, missingPackage, parseHash } from '../formats/password-hash.ts';
+import { FOREIGN_HASH, looksHashed, mayBeForeign, missingPackage, parseHash } from '../formats/password-hash.ts';
 import type { Context, Io } from './command.ts';
 import { askPassword } from './secret.ts';
 import { serviceUser, shareWithService } from './service.ts';
@@ -219,7 +219,7 @@ async function upgrade(content: Content, options: PasswdOptions, io: Io): Promis
     // A plaintext password may contain colons: take everything after the first.
     const password = trim(lines[i].slice(entry.head.length));
     if (password === '') throw failed(`${options.file}:${i + 1}: no password`);
-    if ([entry.field, password].some(looksForeign)) {
+    if ([entry.field, password].some(mayBeForeign)) {
       const user = Buffer.from(entry.user, 'latin1').toString();
       io.stderr.write(`${options.file}:${i + 1}: ${user} is left as it is: ${FOREIGN_HASH}\n`);
       continue;

@@ -28,13 +28,20 @@ const FOREIGN: readonly RegExp[] = [
   /^[a-z][\w:-]*\$\S*[$:][\w+/.=-]{22,}$/i,
   // LDAP and htpasswd: {SSHA}…
   /^\{[\w.-]+\}\S{22,}$/,
-  // A bare digest in hexadecimal, also with the prefix of MySQL or PostgreSQL.
-  /^(?:\*|md5)?(?:[\da-f]{32}|[\da-f]{40}|[\da-f]{64}|[\da-f]{128})$/i,
+  // MySQL and PostgreSQL.
+  /^(?:\*[\da-f]{40}|md5[\da-f]{32})$/i,
 ];
+/** A digest without a name, or a random password such as that of `openssl rand -hex 16`. */
+const BARE_DIGEST = /^(?:[\da-f]{32}|[\da-f]{40}|[\da-f]{64}|[\da-f]{128})$/i;
 
 /** Whether the text looks like a hash in a format that cannot be verified here. */
 export function looksForeign(text: string): boolean {
   return !looksHashed(text) && FOREIGN.some((form) => form.test(text));
+}
+
+/** For a file of hashes, where a bare digest counts too: if it were hashed again, its text would log in. */
+export function mayBeForeign(text: string): boolean {
+  return looksForeign(text) || BARE_DIGEST.test(text);
 }
 
 export const FOREIGN_HASH = 'this looks like a hash of another program; set a new password with `tidegate passwd`';

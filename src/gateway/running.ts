@@ -10,6 +10,7 @@ import type { TrialStatus } from '../admin/sites/report.ts';
 import type { Timer } from '../base/clock.ts';
 import type { Cell } from '../base/metrics.ts';
 import { Mutex } from '../base/mutex.ts';
+import { PHRASES } from '../base/text/phrases.ts';
 import type { Config, Loaded } from '../config/config.ts';
 import { same, valueAt } from '../config/keep.ts';
 import { unsetCommand } from '../config/locks.ts';
@@ -232,6 +233,7 @@ export class RunningConfig implements Editor {
     const isDry: JsonObject = dryRun ? { dryRun } : {};
     if (!reread) return { ok: true, report: { restarts, warnings: effects.warnings, ...isDry } };
     const warnings = [...warningsOf(filesBefore, next, options).map(formatProblem), ...effects.warnings];
+    if (opensByDefault(before, next.effective)) warnings.push(PHRASES.anonymousOpened);
     const report = {
       changed: diffConfig(before, next.effective).map(nameOf),
       restarts,
@@ -331,6 +333,13 @@ function refuseNewMistakes(before: Loaded, after: Loaded): void {
   const known = mistakesOf(before.insteadOf ?? before).map(problemText);
   const added = mistakesOf(after).filter((one) => !known.includes(problemText(one)));
   if (added.length > 0) throw new ConfigError(added);
+}
+
+/** `allow_anonymous` is on by default where there are no users, so removing the last one lets everybody in. */
+function opensByDefault(before: Loaded, { config, tree }: Loaded): boolean {
+  const isDefault = (valueAt(tree, ['auth', 'allow_anonymous']) ?? null) === null;
+  const isOpen = config.auth.allowAnonymous && config.listeners.some(({ allowAnonymous }) => allowAnonymous);
+  return isDefault && isOpen && !before.config.auth.allowAnonymous;
 }
 
 /** Only a reload says which values of the files are overridden: a request that sets a key means to override it. */

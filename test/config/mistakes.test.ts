@@ -2,6 +2,8 @@
 import { mkdirSync } from 'node:fs';
 import path from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
+import { PHRASES } from '../../src/base/text/phrases.ts';
+import { outcome } from '../../src/cli/ctl/work.ts';
 import { SiteChange } from '../../src/cli/sites/change.ts';
 import { loadConfig } from '../../src/config/load.ts';
 import type { Key } from '../../src/config/schema/key.ts';
@@ -94,12 +96,37 @@ describe('what an earlier release has stored', () => {
   });
 });
 
+test('a random password in hexadecimal is not taken for a hash', () => {
+  const about = (password: string): string[] =>
+    warnings(`auth.password.pump = "${password}", http_server { username = a, password = "${password}" }`).filter(
+      (warning) => warning.includes('hash'),
+    );
+  for (const digits of [32, 40, 64]) expect(about('3f'.repeat(digits / 2))).toEqual([]);
+  expect(about(`md5${'3f'.repeat(16)}`)).toHaveLength(2);
+});
+
 describe('null, typed as a value,', () => {
   const USERS = 'auth.password { pump = water, fan = air }';
 
   test('removes the user after --set and in the environment', () => {
     for (const given of [{ set: ['auth.password.pump=null'] }, { env: { TIDEGATE__auth__password__pump: 'null' } }])
       expect(config(USERS, given).auth.users).toEqual([{ username: 'fan', password: 'air' }]);
+  });
+
+  test('says so if the last user goes, and clients without a login get in', async () => {
+    const remove = (site: Site, name: string, query = '') =>
+      site.call('POST', `/config${query}`, { values: { [`auth.password.${name}`]: 'null' } });
+    const opened = [PHRASES.anonymousOpened];
+    const site = await started(USERS);
+    expect(await remove(site, 'fan')).toMatchObject({ data: { warnings: [] } });
+    expect(await remove(site, 'pump', '?dry_run=true')).toMatchObject({ data: { new_warnings: opened } });
+    expect(outcome('set', (await remove(site, 'pump')).data)).toBe(`set\nwarning: ${opened}\n`);
+  });
+
+  test('says nothing of that if allow_anonymous is written', async () => {
+    const site = await started(USERS);
+    const body = await site.call('POST', '/config', { values: { 'auth.allow_anonymous': 'true' } });
+    expect(body).toMatchObject({ data: { warnings: [] } });
   });
 
   test('restores a default', () => {

@@ -221,7 +221,7 @@ export const RELOAD_REPORT = component(
     clients_dropped: INT,
     need_restart: arrayOf(TEXT),
     warnings: v.optional(arrayOf(TEXT)),
-    /** For a dry run: the warnings that only this change brings. */
+    /** The warnings that only this change brings. */
     new_warnings: v.optional(arrayOf(TEXT)),
     failed: arrayOf(TEXT),
     unsaved: UNSAVED,

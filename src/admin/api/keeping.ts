@@ -55,7 +55,7 @@ export const KEPT = component(
     /** The id of the trial that it is part of. */
     trial: v.optional(TEXT),
     warnings: v.optional(arrayOf(TEXT)),
-    /** For a dry run: the warnings that only this change brings. */
+    /** The warnings that only this change brings. */
     new_warnings: v.optional(arrayOf(TEXT)),
   }),
 );

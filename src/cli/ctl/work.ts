@@ -177,6 +177,7 @@ export function outcome(word: string, data: KeptJson = {}): string {
         kept === undefined ? word : `${word}, kept in ${kept}${leftMs === undefined ? '' : ' once it is confirmed'}`,
         ...(note === undefined ? [] : [note]),
         ...cutLines(data.cuts),
+        ...(leftMs === undefined ? (data.new_warnings ?? []) : []).map((warning) => `warning: ${warning}`),
         ...confirmFacts(leftMs, data.trial).flatMap(([, text]) => [...warned, text]),
       ];
   return `${lines.join('\n')}\n`;

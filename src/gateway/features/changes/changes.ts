@@ -352,8 +352,10 @@ export class ConfigChanges {
     if (!result.ok) return result;
     // An edit reports only what it has to.
     const own = reread || trials.asked?.request.needsConfirmation ? result.report : {};
+    const newWarnings = newWarningsOf(before.effective, proposal.next.effective, warningsOf(own));
     const report: JsonObject = {
       ...own,
+      ...(newWarnings.length > 0 ? { newWarnings } : {}),
       ...(own?.warnings || doubts.length > 0 ? { warnings: [...warnings, ...warningsOf(own)] } : {}),
       ...(keeps === undefined ? {} : { kept: current.keptFile }),
       ...proposal.report,
