@@ -48,7 +48,7 @@ import { TokenBucket } from '../base/flow/token-bucket.ts';
 import { WakeUp } from '../base/wake-up.ts';
 import type { Message } from '../mqtt/message.ts';
 import {
-  type Delivery,
+  Delivery,
   type DeliveryFailure,
   type DispatchTarget,
   type FailureHints,
@@ -335,6 +335,7 @@ export class Dispatcher implements QueueConsumer {
    */
   private sendNext(): boolean {
     const { deliveries, evidence } = this;
+    deliveries.makeRoom(this.pacer.fewSources);
     const untried = deliveries.atCursor();
     if (untried === 'reading') return false;
     if (untried !== null && this.skipsPaced(untried))
@@ -488,8 +489,8 @@ export class Dispatcher implements QueueConsumer {
       return false;
     }
     // The next message with this key need not wait for the answer if it fits into the same batch.
-    const follower = key === null ? undefined : deliveries.keys.next(key);
-    if (follower !== undefined && target.joins?.(follower.entry, follower.together) === true)
+    const follower = key === null ? undefined : deliveries.keys.waiting(key)[0];
+    if (follower instanceof Delivery && target.joins?.(follower.entry, follower.together) === true)
       deliveries.lineUp([follower]);
     return true;
   }

@@ -73,6 +73,11 @@ export class RequestPacer {
     return this.active && this.sources.size <= FEW_SOURCES;
   }
 
+  /** The sources that are paced while the others are not. */
+  get fewSources(): Iterable<string> {
+    return this.partial ? this.sources : [];
+  }
+
   covers(source: string): boolean {
     return !this.partial || this.sources.has(source);
   }

@@ -30,6 +30,10 @@ export class Places {
     this.clock = clock;
   }
 
+  keys(): Iterable<string> {
+    return this.byKey.keys();
+  }
+
   has(key: string): boolean {
     return this.byKey.has(key);
   }

@@ -3,12 +3,13 @@
 // here, so that the three always agree.
 //
 // A message that is deferred, or waits behind its key, is *parked*: the queue counts it as waiting, but the cursor has
-// passed it.
+// passed it. If those that wait behind a busy key would stop the cursor, they are shelved, and stay in the key's line.
 import type { Clock } from '../../base/clock.ts';
-import { Delivery, type DispatchTarget } from '../delivery.ts';
-import type { Entry, Queue } from '../queue.ts';
+import { Delivery, type DispatchTarget, UNTRIED } from '../delivery.ts';
+import type { Entry, Queue, ShelvedRun } from '../queue.ts';
+import { precedes, type QueuePosition } from '../sorted.ts';
 import { type DeferredItem, DeferredQueue, lastOf } from './deferred.ts';
-import { KeyOrder } from './key-order.ts';
+import { KeyOrder, type KeyWaiter } from './key-order.ts';
 import { Places } from './places.ts';
 
 /** Once the deferred messages take this much memory, further ones are shelved in the store. */
@@ -30,6 +31,11 @@ export class DeliveryTracker {
   /** The memory that the parked messages take, by their state. */
   private readonly bytes = { behind: 0, deferred: 0 };
   private behindCount = 0;
+  /** The shelved runs that wait behind a key, each with its key, and those of them whose turn has come. */
+  private readonly runs = new Map<ShelvedRun, string>();
+  private readonly dueRuns = new Map<ShelvedRun, string>();
+  /** The latest message that was shelved behind a key. */
+  private lastShelved: QueuePosition | null = null;
 
   /** @param moved called whenever a delivery changes its state */
   constructor(queue: Queue, target: DispatchTarget, clock: Clock, moved: (delivery: Delivery) => void) {
@@ -61,11 +67,23 @@ export class DeliveryTracker {
     return this.bytes.behind > DEFERRED_BYTES;
   }
 
+  /** Whether the parked messages take so much memory that no new one may be started. */
+  private get crowded(): boolean {
+    const { bytes, queue } = this;
+    const runBytes = (this.deferred.shelvedRuns + this.runs.size) * PARKED.runBytes;
+    const isFull = bytes.behind + bytes.deferred + runBytes >= PARKED.bytes;
+    return isFull && queue.durable && queue.length - queue.inLine >= PARKED.count;
+  }
+
   /** Whether more than `count` messages are untried, in flight, or have failed without a strike. */
   hasWaiting(count: number): boolean {
     const { queue, deferred } = this;
     let open = queue.inLine + queue.taken + this.behindCount;
     for (const item of deferred.undecided.slice(0, count + 1)) open += lastOf(item).sequence - item.sequence + 1;
+    for (const run of this.runs.keys()) {
+      if (open > count) break;
+      open += run.count;
+    }
     return open > count;
   }
 
@@ -96,12 +114,23 @@ export class DeliveryTracker {
    * the parked messages take so much memory that no new one may be started.
    */
   atCursor(): Entry | 'reading' | null {
-    const { bytes, queue } = this;
+    const { queue, lastShelved } = this;
+    this.readDueRuns();
     const entry = queue.peek();
-    const parkedBytes = bytes.behind + bytes.deferred + this.deferred.shelvedRuns * PARKED.runBytes;
     if (entry === null) return queue.inLine > 0 ? 'reading' : null;
-    const crowded = parkedBytes >= PARKED.bytes && queue.durable && queue.length - queue.inLine >= PARKED.count;
-    return crowded && !this.byEntry.has(entry) ? null : entry;
+    if (!this.crowded || this.byEntry.has(entry)) return entry;
+    // To expire or evict a shelved message, the queue puts a page of them back in line. Those are not new.
+    return lastShelved === null || precedes(lastShelved, entry) ? null : entry;
+  }
+
+  /**
+   * If the cursor would stop, shelves the messages that wait behind a key for which the receiver is busy. They may wait
+   * for long, and the other keys must not wait with them.
+   * @param paced keys that are busy even while none of their messages has a place
+   */
+  makeRoom(paced: Iterable<string>): void {
+    if (!this.keepsOrderWhenBusy || !this.crowded) return;
+    for (const keys of [paced, this.places.keys()]) for (const key of keys) this.shelveBehind(key);
   }
 
   /** Whether a deferred message has to wait for its key. */
@@ -180,7 +209,13 @@ export class DeliveryTracker {
   }
 
   lineUpAll(state: 'behind' | 'deferred'): void {
-    if (state === 'deferred') this.deferred.clear();
+    if (state === 'deferred') {
+      // The queue lines up all shelved runs at once, those behind a key too. The rest of their lines goes with them.
+      this.deferred.clear();
+      if (this.runs.size > 0) this.lineUpAll('behind');
+      for (const [run, key] of this.runs) this.forgetRun(run, key);
+      this.lastShelved = null;
+    }
     this.lineUp(this.inState(state));
   }
 
@@ -193,14 +228,75 @@ export class DeliveryTracker {
 
   private releaseKey(delivery: Delivery): void {
     const { key } = delivery;
-    const follower = key !== null && this.keys.leave(key, delivery) ? this.keys.next(key) : undefined;
-    if (follower !== undefined) this.lineUp([follower]);
+    if (key !== null && this.keys.leave(key, delivery)) this.callNext(key);
+  }
+
+  /** Returns the first message that waits for a key to the queue's line, or has it read if it is shelved. */
+  private callNext(key: string): void {
+    const next = this.keys.waiting(key).at(0);
+    if (next instanceof Delivery) this.lineUp([next]);
+    else if (next !== undefined) this.dueRuns.set(next, key);
+  }
+
+  /** Shelves the end of a key's line. The first message stays, since it is looked at whenever the key is released. */
+  private shelveBehind(key: string): void {
+    const waiting = this.keys.waiting(key);
+    let from = waiting.length;
+    while (from > 1 && isShelvable(waiting[from - 1])) from--;
+    if (from === waiting.length) return;
+    const deliveries = waiting.slice(from).filter(isShelvable);
+    this.keys.cut(key, from);
+    let run: ShelvedRun | null = null;
+    for (const delivery of deliveries) {
+      const { entry, priority, sequence } = this.book(delivery, 'queued');
+      this.byEntry.delete(entry);
+      run = this.queue.shelve(entry, run);
+      if (!this.runs.has(run)) this.keys.wait(key, run);
+      this.runs.set(run, key);
+      if (this.lastShelved === null || precedes(this.lastShelved, entry)) this.lastShelved = { priority, sequence };
+    }
+  }
+
+  /** The queue reads one run at a time. Each read ends in readable(), which brings the dispatcher here again. */
+  private readDueRuns(): void {
+    for (const [run, key] of this.dueRuns) {
+      if (run.count > 0) {
+        this.queue.unshelve(run, (entries) => this.revive(run, key, entries));
+        return;
+      }
+      this.revive(run, key, []);
+    }
+  }
+
+  /** The first entries of a run have been read, or the queue has emptied it. */
+  private revive(run: ShelvedRun, key: string, entries: readonly Entry[]): void {
+    if (!this.runs.has(run)) {
+      // All runs were lined up during the read.
+      this.queue.unpark(entries);
+      return;
+    }
+    this.dueRuns.delete(run);
+    if (run.count === 0) this.forgetRun(run, key);
+    for (const entry of entries) this.keys.wait(key, this.setState(this.of(entry), 'behind'));
+    this.callNext(key);
+  }
+
+  private forgetRun(run: ShelvedRun, key: string): void {
+    this.runs.delete(run);
+    this.dueRuns.delete(run);
+    this.keys.removeRun(key, run);
   }
 
   private setState(delivery: Delivery, state: Delivery['state']): Delivery {
-    const { key, entry, state: before } = delivery;
+    const { key, state: before } = delivery;
     if (before === 'deferred') this.deferred.remove(delivery);
     if (key !== null && (before === 'behind' || !this.strict)) this.keys.leave(key, delivery);
+    return this.book(delivery, state);
+  }
+
+  /** Changes the state of a message that has left the list for its old one. */
+  private book(delivery: Delivery, state: Delivery['state']): Delivery {
+    const { entry, state: before } = delivery;
     if (before === 'behind' || before === 'deferred') this.bytes[before] -= entry.message.bytes;
     if (state === 'behind' || state === 'deferred') this.bytes[state] += entry.message.bytes;
     this.behindCount += Number(state === 'behind') - Number(before === 'behind');
@@ -208,4 +304,12 @@ export class DeliveryTracker {
     delivery.state = state;
     return delivery;
   }
+}
+
+/** Whether the store has all that is known of a waiting message. */
+function isShelvable(waiter: KeyWaiter): waiter is Delivery {
+  if (!(waiter instanceof Delivery)) return false;
+  return (
+    waiter.entry.stored && waiter.entry.state === 'queued' && waiter.history === UNTRIED && waiter.place === 'none'
+  );
 }
