@@ -70,13 +70,19 @@ test('a request works once: not at once again, not later, and not after a restar
   await send(await signed({ exchange, action: { kind: 'cancel' } }));
   await send(request);
   await audited('anna 200', 'anna 409 (repeated)', 'anna 409 (repeated)');
-  // The clock stands still, so by its time the ticket would still be valid.
+  // The clock moves only for the logins with which the bridge discards its old session, so the ticket would still be
+  // valid.
   await site.start();
+  const isRedialling = (): boolean => {
+    if (clock.now() < TICKET_MS / 2) clock.advance(10);
+    return site.gateway.bridges.list()[0].state !== 'connected';
+  };
+  await expect.poll(isRedialling, PATIENT).toBe(false);
   await fleet.untilOnline('a');
   watch();
   await send(request);
   await audited('anna 408 (late)');
-  expect([effects, clock.now()]).toEqual([['effect'], 0]);
+  expect([effects, clock.now() < TICKET_MS]).toEqual([['effect'], true]);
 });
 
 test('a request that was held back has no effect, even with a ticket that was dated ahead', async () => {
@@ -129,7 +135,7 @@ test('a request above its role has no effect, and reads are audited too', async 
   await audited('vic 403');
   await send(await get('/api/v4/nodes'));
   await send(await get('/ HTTP/1.1\r\n\r\nGET /api/v4/log'));
-  await audited('vic 403', 'vic 200 /api/v4/nodes', '400 (malformed)');
+  await audited('vic 200 /api/v4/nodes', 'vic 403', '400 (malformed)');
   expect(effects).toEqual([]);
 });
 

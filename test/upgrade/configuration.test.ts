@@ -42,8 +42,12 @@ function withOldDefaults(tree: unknown, text: string): unknown {
   return JSON.parse(JSON.stringify(tree), old);
 }
 
-/** These have a store without a path, TLS settings beside clear text, or only allow rules, and are refused. */
-const OPEN_DOORS = /^etc\/tidegate\.reference\.|^config\/bridges\.test\.ts 217$|^config\/core\.test\.ts 146$/;
+/**
+ * These have a store without a path, TLS settings beside clear text, only allow rules, or an unknown key in a guard,
+ * and are refused.
+ */
+const OPEN_DOORS =
+  /^config\/load\.test\.ts 171$|^etc\/tidegate\.reference\.|^config\/bridges\.test\.ts 217$|^config\/core\.test\.ts 146$/;
 
 test.each(RECORDED.filter((one) => !hasNodes(one) && !OPEN_DOORS.test(one.name)))(
   '$name gives every key the value that it had',

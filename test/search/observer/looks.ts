@@ -110,6 +110,8 @@ const BODIES: readonly [RegExp, ...unknown[]][] = [
   [/\/sparkplug\/decode$/, { payload_base64: 'CAE=' }],
   [/^POST \/config$/, { values: { 'mqtt.max_session_expiry': '1s' } }],
   [/\/config\/patch$/, { patch: { bridges: { mqtt: { central: { clean_start: true } } } } }],
+  [/^PUT \/(?:mqtt\/)?users\//, { password: 'another-password' }],
+  [/^PUT \/mqtt\/(?:groups\/|roles\/|default_access)/, {}],
   [/\/login$/, { username: 'admin', password: 'pw-admin' }],
 ];
 

@@ -1,8 +1,8 @@
 // Further sentences of the gateway, by their English, with gaps as in a phrase. A test fails if one is reworded there.
 
 export const REFUSAL_WORDS: Readonly<Record<string, string>> = {
-  'cannot be used with window; put it into a second rule that reads the results':
-    '不能与 window 一起使用；请放入读取其结果的第二条规则',
+  'cannot be used with {key}; put it into a second rule that reads the results':
+    '不能与 {key} 一起使用；请放入读取其结果的第二条规则',
   'must be at least 1s and divide a day, as 10s, 1m, 15m, 1h and 1d do':
     '必须至少为 1s 且能整除一天，例如 10s、1m、15m、1h 和 1d',
   'cannot be combined with to_table; add a second rule for it': '不能与 to_table 同时使用；请为它另加一条规则',
