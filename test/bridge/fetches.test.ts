@@ -12,7 +12,8 @@ function attached(clock: FakeClock, kept: string[] | null) {
   const values = new RemoteValues(clock);
   const link = { terms: { ...NO_TERMS, isResumed: kept !== null }, roundTripMs: 0 } as RemoteConnection;
   values.attach(link, kept ?? [], mqttOptions());
-  const on = (topic: string) => Object.assign(new Publication(CLIENT), { topic });
+  const on = (topic: string) =>
+    Object.assign(new Publication(CLIENT), { topic, buffer: Buffer.from('1'), payloadEnd: 1 });
   const by = (filter: string | null) =>
     ({ filter, localTopic: 'x', retainFlag: 'exact', fetchesNothing: false }) as const;
   const isAwaited = (filter: string | null, topic: string) => values.kindOf(on(topic), by(filter), null) === 'fetched';

@@ -490,7 +490,8 @@ export class MqttBridge implements BridgeInstance, LineUser, ForwardsHost {
   private renew(nowMs: number): void {
     const { sender } = this;
     sender.stopSending();
-    if (sender.inflight + (this.receiver?.unanswered ?? 0) > 0 && nowMs < this.line.renewMs + RENEW_DRAIN_MS) return;
+    const isBusy = sender.inflight + (this.receiver?.unanswered ?? 0) > 0 || this.subscriptions.values.isAsking;
+    if (isBusy && nowMs < this.line.renewMs + RENEW_DRAIN_MS) return;
     this.hangUp();
     this.subscriptions.detach(true);
     this.requests.detach(false);

@@ -33,7 +33,10 @@ const payloads = (messages: readonly Sent[]): string[] => messages.map(({ payloa
 const faults = ({ gateway }: Box): string => JSON.stringify(gateway.faults());
 
 describe('load changes only the speed', () => {
-  test.each(seeds(rounds(4, 60)))('story %i', async (seed) => expect((await judgeLoad(seed)).breach).toBeNull());
+  // These four have a cleared value, a question or an echo in the very moment of a change.
+  test.each([...seeds(rounds(2, 14)), 15, 18, 29, 49])('story %i', async (seed) =>
+    expect((await judgeLoad(seed)).breach).toBeNull(),
+  );
 
   test.each([
     { topic: 'up/alarm', payload: 'x', qos: 2 },

@@ -227,7 +227,9 @@ export class Subscriptions implements LocalSide, ReturnPath {
     const { topic } = publication;
     this.hold = null;
     if (this.channel?.take(publication) === true || this.echoes.isTest(publication)) return SUCCESS;
-    if (this.echoes.isEcho(publication)) {
+    // A fetched value may equal a message that was just sent, whose echo is still to come.
+    const isValue = publication.retain && this.terms.retainFlag === 'stripped' && !this.values.isComplete;
+    if (!isValue && this.echoes.isEcho(publication)) {
       this.count(topic, 'loop');
       return SUCCESS;
     }

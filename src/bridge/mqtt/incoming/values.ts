@@ -115,6 +115,11 @@ export class RemoteValues {
     return this.link !== null && this.pending === null;
   }
 
+  /** Whether answers to a doubt may be on their way. On another connection they would pass for new messages. */
+  get isAsking(): boolean {
+    return this.pending !== null && [...this.running.values()].some(({ cause }) => cause === 'doubt');
+  }
+
   /** Call on each connect, before the bridge subscribes. @param filters those of the session, if it is resumed */
   attach(link: RemoteConnection, filters: Iterable<string>, options: MqttBridgeOptions): void {
     const { isResumed, isContinued } = link.terms;
@@ -227,6 +232,8 @@ export class RemoteValues {
     const { filter, localTopic, retainFlag } = route;
     const { topic } = publication;
     const memory = this.topics.get(topic);
+    // No fetch brings an empty value.
+    if (isEmpty(publication)) return 'new';
     const awaits = (fetch: Fetch): boolean =>
       memory?.served.some(([one, local]) => one === fetch && local === localTopic) !== true;
     const quiet = this.fetchesOf(null, topic).filter(({ cause }) => cause !== 'connect');
@@ -234,7 +241,10 @@ export class RemoteValues {
     const wasSeen = (): boolean => this.pending !== null && memory?.digests.includes(digestOf(publication)) === true;
     if (isFetched) return memory?.doubt && wasSeen() ? 'known' : 'fetched';
     if (retainFlag === 'stripped' && quiet.some(({ cause }) => cause === 'doubt')) return 'known';
-    if (quiet.some(awaits) && (memory?.wasSent === true || wasSeen() || isHeld(publication, held))) return 'known';
+    // If the value was cleared just before a change, the copy is out of date, and no answer will come.
+    const isStale = memory?.doubt?.isEmpty === true && quiet.some(({ cause }) => cause === 'change');
+    const isSame = !isStale && isHeld(publication, held);
+    if (quiet.some(awaits) && (memory?.wasSent === true || wasSeen() || isSame)) return 'known';
     return retainFlag === 'exact' && (route.fetchesNothing || !awaits(this.latest)) ? 'new' : 'old';
   }
 
@@ -246,7 +256,7 @@ export class RemoteValues {
     const answered = kind === 'fetched' ? this.fetchesOf(filter, topic) : [];
     if (kind === 'known') answered.push(...running);
     else memory.digests = [digestOf(publication)];
-    memory.wasSent &&= publication.payloadEnd > publication.payloadStart;
+    memory.wasSent &&= !isEmpty(publication);
     memory.hasValue = this.hasAnyValue = true;
     if (kind === 'new') return;
     if (answered.length > 0 && held !== null) memory.sharedIn = this.session;
@@ -258,8 +268,8 @@ export class RemoteValues {
   }
 
   /** The bridge has sent a message with RETAIN on a topic that it reads. */
-  sent(topic: string, isEmpty: boolean): void {
-    this.of(topic).wasSent = !isEmpty;
+  sent(topic: string, clears: boolean): void {
+    this.of(topic).wasSent = !clears;
     this.hasAnyValue = true;
   }
 
@@ -267,15 +277,16 @@ export class RemoteValues {
   seen(publication: Publication): void {
     if (!this.hasAnyValue) return;
     const { digests } = this.of(publication.topic);
+    // It may have cleared the value. If not, the answer equals the retained copy.
+    if (isEmpty(publication)) digests.length = 0;
     if (digests.push(digestOf(publication)) > MAX_DIGESTS) digests.splice(1, 1);
   }
 
   /** A message has come without RETAIN on a topic that has, or has had, a retained value. */
   doubted(publication: Publication, localTopic: string, held: Message | null): void {
     const memory = this.of(publication.topic);
-    const isEmpty = publication.payloadEnd === publication.payloadStart;
     const wasEmptied = memory.doubt?.isEmpty === true && memory.doubt.held === held;
-    memory.doubt = { localTopic, held, isEmpty: isEmpty || wasEmptied, atMs: this.clock.mono() };
+    memory.doubt = { localTopic, held, isEmpty: isEmpty(publication) || wasEmptied, atMs: this.clock.mono() };
     this.hasAnyValue = true;
   }
 
@@ -303,6 +314,10 @@ export class RemoteValues {
 
 export function isHeld(publication: Publication, held: Message | null): boolean {
   return held !== null && Buffer.compare(held.payload, publication.payload()) === 0;
+}
+
+function isEmpty({ payloadStart, payloadEnd }: Publication): boolean {
+  return payloadStart === payloadEnd;
 }
 
 function digestOf(publication: Publication): number {

@@ -22,6 +22,8 @@ export class Echoes {
   private test: EchoTest | null = null;
   /** The remote was not asked to hold the bridge's messages back, although the options want that. */
   private isUnasked = false;
+  /** Echoes from the connection that this one has replaced may have waited in the session. */
+  private areLeftOver = false;
 
   constructor(requests: Requests, mono: () => number, mark: string) {
     this.requests = requests;
@@ -29,7 +31,8 @@ export class Echoes {
     this.mark = mark;
   }
 
-  attach(options: MqttBridgeOptions, { echoes, isResumed }: Terms, url: string): void {
+  attach(options: MqttBridgeOptions, { echoes, isResumed, isContinued }: Terms, url: string): void {
+    this.areLeftOver = isContinued && this.areExpected;
     const isTested = echoes === 'unknown';
     this.isUnasked = echoes === 'expected';
     this.test = isTested ? (this.tests.get(url) ?? new EchoTest(options, this.requests, this.mono, this.mark)) : null;
@@ -56,7 +59,7 @@ export class Echoes {
   }
 
   isEcho({ topic, buffer, payloadStart, payloadEnd }: Publication): boolean {
-    return this.areExpected && this.filter.isEcho(topic, buffer, payloadStart, payloadEnd);
+    return (this.areExpected || this.areLeftOver) && this.filter.isEcho(topic, buffer, payloadStart, payloadEnd);
   }
 
   tick(nowMs: number): void {
