@@ -43,7 +43,7 @@ const TYPES: Readonly<Record<string, ConfigSchema>> = {
   text: TEXT,
   size: QUANTITY,
   duration: QUANTITY,
-  'duration or list of times': { anyOf: [QUANTITY, { type: 'array', items: TEXT }] },
+  'times of day or duration': { anyOf: [QUANTITY, { type: 'array', items: TEXT }] },
   'number/s, number/m or number/h': QUANTITY,
   'percent | *': { type: ['number', 'string'] },
   'map of texts': { type: 'object', additionalProperties: TEXT },

@@ -50,7 +50,7 @@ const SHIFT_STARTS = list(
 
 /** Milliseconds, or the starts of shifts. buildRule() gives the two their own names. */
 const WINDOW: Key<number | readonly string[]> = {
-  doc: { ...WINDOW_LENGTH.doc, type: 'duration or list of times' },
+  doc: { ...WINDOW_LENGTH.doc, type: 'times of day or duration' },
   inside: null,
   read: (node, path, sink) => (node.kind === 'list' ? SHIFT_STARTS : WINDOW_LENGTH).read(node, path, sink),
   missing: () => 0,

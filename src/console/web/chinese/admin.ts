@@ -5,7 +5,7 @@ export const ADMIN_WORDS: Readonly<Record<string, string>> = {
   'Content type': '内容类型',
   'Response topic': '响应主题',
   'list of {n}': '{n}列表',
-  'duration or list of times': '时长或时刻列表',
+  'times of day or duration': '时刻或时长',
   'map of texts': '文本映射',
   'block or text': '块或文本',
   keys: '键',

@@ -16,7 +16,7 @@ export type KeysOf<Block> = PathsIn<ValueOf<Block>>;
 
 const NO_PRESET = 'none';
 /** The type of `window`. Its times stand in one line, with commas between them. */
-const TIMES = 'duration or list of times';
+const TIMES = 'times of day or duration';
 
 export class BlockSchema {
   /** By their names within the block. */
