@@ -29,7 +29,7 @@ db.close();
 
 /**
  * While a transaction reads, the log keeps all that is written, and starts over at most once. VACUUM INTO would make
- * each table anew, which fails for some that SQLite can use, such as one with a text in double quotes.
+ * each table again, which fails for some that SQLite can use, such as one with a text in double quotes.
  */
 async function copyWhileReading(database: string): Promise<void> {
   db.exec('BEGIN');
