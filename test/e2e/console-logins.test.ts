@@ -42,7 +42,9 @@ describe.skipIf(missing !== null)(`console users${missing === null ? '' : `: ${m
     await page.getByRole('heading', { level: 1, name: 'Security' }).waitFor();
     await page.reload();
     await page.getByRole('button', { name: 'Remove user eve' }).click();
-    const removal = page.waitForResponse((response) => response.request().method() === 'DELETE');
+    const removal = page.waitForResponse(
+      (response) => response.request().method() === 'DELETE' && !response.url().includes('dry_run'),
+    );
     await page.getByRole('dialog').getByRole('button', { name: 'Remove' }).click();
     expect((await removal).url(), 'the page keeps its changes from the start').toContain('keep=true');
     await site.start();
