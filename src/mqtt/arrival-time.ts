@@ -15,7 +15,14 @@ export const FETCHED_TIME: ArrivalTime = { ...UNKNOWN_TIME };
 /** Later times, from the year 5138 on, are mistakes or damage. */
 export const LATEST_MS = 1e14;
 
+/**
+ * Follows the time in the label of a queue entry (bridge/mqtt/stamps.ts) if a block is to count that time from the
+ * entry's own. Messages that were queued as they came then share one label there.
+ */
+export const RELATIVE = '.~';
+
 const RADIX = 36;
+const RELATIVE_TIME = /(?<=^@[^ .]+\.)-?\w+(?=\.~ )/;
 
 export function givenTime(wallMs: number): ArrivalTime {
   return { boot: EPOCH, sinceMs: wallMs };
@@ -24,6 +31,12 @@ export function givenTime(wallMs: number): ArrivalTime {
 /** The stored form: <boot>.<milliseconds since it>. */
 export function packTime({ boot, sinceMs }: ArrivalTime): string {
   return `${boot}.${sinceMs.toString(RADIX)}`;
+}
+
+/** Adds to the time in a label if that is RELATIVE. */
+export function shiftedLabel(label: string | null, ms: number): string | null {
+  if (label?.[0] !== '@' || label[label.indexOf(' ') - 1] !== '~') return label;
+  return label.replace(RELATIVE_TIME, (since) => (Number.parseInt(since, RADIX) + ms).toString(RADIX));
 }
 
 /** Reads the start of a text as packTime() wrote it; UNKNOWN_TIME if it is anything else. */

@@ -5,6 +5,7 @@ import type { FlowLabel } from '../../base/flow/fair-backlog.ts';
 import { TokenBucket } from '../../base/flow/token-bucket.ts';
 import { type Log, limitLog } from '../../base/log/log.ts';
 import type { LocalClient, LocalReceiver, LocalSubscription } from '../../broker/broker.ts';
+import { RELATIVE } from '../../mqtt/arrival-time.ts';
 import { isFetchedAgain, type Publication } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import { matches } from '../../mqtt/topic.ts';
@@ -75,8 +76,8 @@ export class ForwardRule implements LocalReceiver, PriorityRule {
   private readonly bridge: string;
   /** Numbers its jobs. No serial is ever taken back, since a worker may have seen a job whose publisher is refused. */
   private readonly stamper: Stamper | null;
-  /** Whether its entries keep the time of their message, for the frame or for the result. */
-  private readonly isTimed: boolean;
+  /** A result has the time of its message, so the entries keep that. */
+  private readonly hasResults: boolean;
   private readonly owed: OwedValues;
 
   constructor(
@@ -109,7 +110,7 @@ export class ForwardRule implements LocalReceiver, PriorityRule {
     };
     this.outgoing = new Outgoing(options, compat, parts, options.note !== undefined);
     this.stamper = this.outgoing.hasJobId ? new Stamper(parts.times, true) : null;
-    this.isTimed = this.outgoing.timed || (options.resultTopic ?? '') !== '';
+    this.hasResults = (options.resultTopic ?? '') !== '';
     this.rate = (options.rateLimit ?? 0) > 0 ? new TokenBucket(options.rateLimit ?? 0, parts.clock.mono()) : null;
     this.bridge = `nng:${name}`;
     this.delimiter = DelimiterCheck.of(options, out.options, parts.log);
@@ -163,7 +164,8 @@ export class ForwardRule implements LocalReceiver, PriorityRule {
 
   /** Passes a message on, whatever its origin and rate. */
   forward(publication: Publication, qos: Qos): void {
-    if (this.isTimed) this.stamp(publication, this.stamper?.nextSerial(this.priority));
+    if (this.outgoing.timed) this.stamp(publication, this.stamper?.nextSerial(this.priority));
+    else if (this.hasResults) this.stamp(publication, RELATIVE);
     this.out.forward(this, publication, qos);
   }
 

@@ -16,7 +16,9 @@
 //   message  u8 qos | retain << 2 | expires << 3 | properties << 4, short topic, [f64 expiresAt], [span properties],
 //            span payload
 //
-// A span is a varint length and bytes; a short is a varint length + 1 (0 = null) and UTF-8.
+// A span is a varint length and bytes; a short is a varint length + 1 (0 = null) and UTF-8. A RELATIVE time in
+// a label (mqtt/arrival-time.ts) is stored less the entry's own.
+import { shiftedLabel } from '../../mqtt/arrival-time.ts';
 import { packProperties, unpackProperties } from '../../mqtt/codec/property.ts';
 import { Message, type Origin } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
@@ -33,13 +35,13 @@ const MORE = 8;
 const EXPIRES = 8;
 const PROPERTIES = 16;
 
-export function writeEnvelope(out: FrameWriter, envelope: Envelope): void {
+export function writeEnvelope(out: FrameWriter, envelope: Envelope, queuedAt: number): void {
   const { tag, label, reason, subscriptionIdentifiers: identifiers } = envelope;
   const more = tag !== 0 || label !== null || reason !== null || identifiers !== null;
   out.u8(messageFlags(envelope.qos, envelope.retain) | (more ? MORE : 0) | (envelope.priority << 4));
   if (!more) return;
   out.varint(tag);
-  out.short(label);
+  out.short(shiftedLabel(label, -Math.floor(queuedAt)));
   out.short(reason);
   out.varint(identifiers === null ? 0 : identifiers.length);
   if (identifiers !== null) for (let i = 0; i < identifiers.length; i++) out.varint(identifiers[i]);
@@ -243,7 +245,7 @@ function decodeBlock(
       retain: envelope.retain,
       priority: envelope.priority,
       tag: envelope.tag,
-      label: envelope.label,
+      label: shiftedLabel(envelope.label, queuedAt),
       subscriptionIdentifiers: envelope.subscriptionIdentifiers,
       reason: envelope.reason,
       size: sizes[i],

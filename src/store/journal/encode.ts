@@ -19,13 +19,14 @@ export function writeMessageEvent(frame: FrameWriter, message: Message): void {
 
 /** The fields of a QUEUED event. */
 export function writeQueued(frame: FrameWriter, stored: StoredMessage, state: number, packetId: number): void {
+  const queuedAt = stored.queuedAt || frame.nowMs;
   frame.f64(stored.sequence);
   frame.u8(state);
   frame.u32(packetId);
-  frame.f64(stored.queuedAt || frame.nowMs);
+  frame.f64(queuedAt);
   frame.u32(stored.size);
   const start = frame.begin();
-  writeEnvelope(frame, stored);
+  writeEnvelope(frame, stored, queuedAt);
   frame.end(start);
 }
 

@@ -1,5 +1,6 @@
 // What a worker makes of a message keeps the time of that message. A whole gateway runs on the fake clock, and a push
 // bridge shows the time of each result.
+import { statSync } from 'node:fs';
 import { expect, onTestFinished, test } from 'vitest';
 import { dial } from '../../../src/library/nng/nng.ts';
 import type { Properties } from '../../../src/mqtt/property.ts';
@@ -69,4 +70,19 @@ test.for([WORK, REQUESTS])('with %s, the time of an earlier gateway counts', asy
   await rig.start(confOf(rules));
   publish(rig, 'a', { userProperties: [['tidegate-time', '2024-05-06T07:08:09.010Z']] });
   expect(await results(rig, 1)).toEqual([`${Date.parse('2024-05-06T07:08:09.010Z')} A`]);
+});
+
+test('the time of a job takes next to no room in the store', async () => {
+  const sizes: number[] = [];
+  for (const rules of [WORK, 'work = [{ local_topic = reading }]']) {
+    const rig = new StallRig();
+    await rig.start(confOf(rules));
+    for (let n = 0; n < 20_000; n++) {
+      publish(rig, 'a reading');
+      rig.clock.advance(1);
+    }
+    await rig.site.stop();
+    sizes.push(statSync(`${rig.site.folder}/t.db`).size);
+  }
+  expect(sizes[0]).toBeLessThan(1.1 * sizes[1]);
 });
