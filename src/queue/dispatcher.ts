@@ -456,7 +456,7 @@ export class Dispatcher implements QueueConsumer {
     const delivery = this.deliveries.deferred.load(item);
     if (delivery === null) return false;
     const { entry } = delivery;
-    if (this.evidence.isExplained(delivery)) this.evidence.singledOut('closed');
+    if (this.evidence.isExplained(delivery)) this.evidence.singledOut(delivery.history.failure ?? 'closed');
     else if (!this.isConfirmed(delivery)) return this.queue.dropIfStale(entry) || this.send(entry, breaker);
     this.giveUp(this.deliveries.take(entry));
     return true;
@@ -600,6 +600,7 @@ export class Dispatcher implements QueueConsumer {
 
   private giveUp(delivery: Delivery): void {
     this.target.givenUp?.(delivery);
+    this.evidence.givenUp(delivery);
     this.queue.deadLetter(delivery.entry, delivery.history.reason);
   }
 }

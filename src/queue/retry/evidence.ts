@@ -17,6 +17,7 @@ import {
 } from '../delivery.ts';
 import type { Entry } from '../queue.ts';
 import { precedes, type QueuePosition } from '../sorted.ts';
+import { isDenial } from '../spare.ts';
 import { pauseMs } from './breaker.ts';
 
 /**
@@ -88,6 +89,8 @@ export class Evidence {
    * the same kind ends that, since the receiver may have one full topic among many.
    */
   private readonly busyKinds = new Map<string, number>();
+  /** The kinds of message of which a denial has made a dead letter, and of which none has passed since. */
+  private readonly deniedKinds = new Set<string>();
 
   constructor(clock: Clock, target: DispatchTarget) {
     this.clock = clock;
@@ -115,6 +118,7 @@ export class Evidence {
     if (anyDeferred || failure !== null) latest.atMs = this.clock.mono();
     if (this.failingKinds.size > 0) this.failingKinds.delete(kindOf(entry));
     if (this.busyKinds.size > 0) this.busyKinds.delete(kindOf(entry));
+    if (this.deniedKinds.size > 0) this.deniedKinds.delete(kindOf(entry));
     if (failure === null) {
       this.contested = anyDeferred && this.lastFailure !== 'busy';
       this.witnessStep = Math.max(this.witnessStep, step);
@@ -185,6 +189,13 @@ export class Evidence {
     this.putsOffUntilMs = this.latest.atMs + FLAKY_MS;
   }
 
+  /** Notes that a message has become a dead letter. */
+  givenUp({ entry, history }: Delivery): void {
+    if (!isDenial(history.reason)) return;
+    if (this.deniedKinds.size >= MOST_KINDS) this.deniedKinds.clear();
+    this.deniedKinds.add(kindOf(entry));
+  }
+
   /** Notes that the receiver has failed on one message while it takes others. It now counts as selective. */
   singledOut(failure: DeliveryFailure): void {
     this.contested ||= failure !== 'busy';
@@ -229,6 +240,7 @@ export class Evidence {
   forget(): void {
     this.failingKinds.clear();
     this.busyKinds.clear();
+    this.deniedKinds.clear();
     this.selectiveUntilMs.clear();
     this.waryUntilMs = 0;
   }
@@ -317,18 +329,20 @@ export class Evidence {
   }
 
   /**
-   * Whether a single lost connection is enough to make this message a dead letter. Some brokers close the connection on
-   * every message that is retained, has QoS 2 or is large. If the message has such a feature, the receiver has never
-   * taken one like it, and another message has passed since, a second attempt would only cost another connection.
+   * Whether a single failure is enough to make this message a dead letter. Some brokers close the connection on every
+   * message that is retained, has QoS 2 or is large, and access rules deny every message of a topic. If the receiver
+   * takes none like this one, and another message has passed since, a second attempt would only burden the line.
    */
   isExplained(delivery: Delivery): boolean {
     const { entry, history } = delivery;
+    const isDenied = this.deniedKinds.size > 0 && isDenial(history.reason) && this.deniedKinds.has(kindOf(entry));
     // If the breaker has paused since, or an ordinary message has met a close too, it may have been an outage.
     const outageStep = Math.max(this.resumedStep, this.unexplainedStep);
-    if (!history.explained || history.step < outageStep) return false;
-    // The witness must have been sent after this close. One that followed an earlier failure proves nothing about it.
-    if (this.latest.step < history.step || history.strikes > 0 || !this.hasWitness(delivery)) return false;
-    return this.isFinal('closed', this.clock.mono()) && this.target.isUnproven?.(entry) === true;
+    if (!(history.explained || isDenied) || history.step < outageStep) return false;
+    // The witness must have been sent after this failure. One that followed an earlier one proves nothing about it.
+    if (this.latest.step < history.step || !this.hasWitness(delivery)) return false;
+    if (!this.isFinal(history.failure, this.clock.mono())) return false;
+    return isDenied || (history.strikes === 0 && this.target.isUnproven?.(entry) === true);
   }
 
   /**
