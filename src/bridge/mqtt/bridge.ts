@@ -446,12 +446,12 @@ export class MqttBridge implements BridgeInstance, LineUser, ForwardsHost {
     const { sender, queue, subscriptions } = this;
     this.receiver?.tick(nowMs, queue.blocking || queue.diskFails);
     if (this.link !== null) this.forwards.overload.update(this.link);
-    subscriptions.tick(nowMs);
+    subscriptions.tick(nowMs, nowMs < this.line.renewMs);
     this.requests.tick(nowMs);
     this.requests.flush();
     this.watchProgress(sender.tick(nowMs) ?? this.blockage);
     if (this.link !== null && this.client !== null && !this.stopped) this.forwards.sendValues(this.client);
-    const needsFive = this.needs.areRecent || subscriptions.receivesProperties || usesFive(this.options);
+    const needsFive = this.needs.areRecent || subscriptions.needsFive || usesFive(this.options);
     this.line.review(nowMs, this.direct, { needsFive, missesCommands: this.stopped || subscriptions.missesCommands });
     if (nowMs >= this.line.renewMs && this.link !== null && (!this.stopped || this.link.terms.drain !== null))
       this.renew(nowMs);
@@ -488,10 +488,13 @@ export class MqttBridge implements BridgeInstance, LineUser, ForwardsHost {
 
   /** Replaces the connection, for a new token or another version, at a moment when no message is in flight. */
   private renew(nowMs: number): void {
-    const { sender } = this;
+    const { sender, receiver } = this;
+    const lateMs = nowMs - this.line.renewMs - RENEW_DRAIN_MS;
     sender.stopSending();
-    const isBusy = sender.inflight + (this.receiver?.unanswered ?? 0) > 0 || this.subscriptions.values.isAsking;
-    if (isBusy && nowMs < this.line.renewMs + RENEW_DRAIN_MS) return;
+    if (lateMs < 0 && (sender.inflight > 0 || this.subscriptions.values.isAsking)) return;
+    // A steady stream leaves no moment in which all is acknowledged. The session keeps what comes from now on.
+    if (receiver !== null && this.link?.terms.keepsSession === true) receiver.deaf = true;
+    if (lateMs < GOODBYE_MS && (receiver?.unanswered ?? 0) > 0) return;
     this.hangUp();
     this.subscriptions.detach(true);
     this.requests.detach(false);

@@ -38,7 +38,7 @@ export function drawLoadStory(seed: number): LoadStory {
     ] as const),
   ];
   const down: Omit<Sent, 'payload'>[] = [
-    { topic: 'down/pump', qos: 1 },
+    { topic: seed % 4 === 2 ? 'down/pump' : 'down/order', qos: 1 },
     { topic: 'down/pump', qos: 1, retain: true },
     { topic: 'down/limit', qos: 1, retain: true },
     ...some([
@@ -48,10 +48,11 @@ export function drawLoadStory(seed: number): LoadStory {
       ] as const),
     ]),
   ];
-  // Each kind comes once before the load, since the first denial or incoming property may go unnoticed under it.
+  // Each kind comes once before the load, since the first message that needs MQTT 5 may go unnoticed under it. The
+  // values come ahead of the plain message, which needs MQTT 5 only on a topic that has one.
   const kinds = [...up, ...down].map((kind) => ({ isLocal: up.includes(kind), kind }));
   const events = new Map(
-    kinds.map(({ isLocal, kind }, i) => [-50 + i, { isLocal, message: { ...kind, payload: 'first' } }]),
+    kinds.map(({ isLocal, kind }, i) => [-20 - i, { isLocal, message: { ...kind, payload: 'first' } }]),
   );
   for (let count = random.pick([10, 30, 100]); count > 0; count--) {
     const { isLocal, kind } = random.pick(kinds);
@@ -62,6 +63,10 @@ export function drawLoadStory(seed: number): LoadStory {
     { first: 8000, perSecond: 0 },
     { first: 0, perSecond: 400 },
   ]);
+  for (let n = random.below(4); n > 0; n--) {
+    const message = { topic: `down/new${n}`, payload: 'on', qos: 1, retain: true } as const;
+    events.set(random.below(SECONDS * 10), { isLocal: false, message });
+  }
   return { make, file: { keys: keys.join('\n'), stores: random.below(3) > 0 }, backlog, events };
 }
 

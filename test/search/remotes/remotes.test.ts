@@ -41,11 +41,55 @@ const payloads = (messages: readonly Sent[]): string[] => messages.map(({ payloa
 const faults = ({ gateway }: Box): string => JSON.stringify(gateway.faults());
 
 describe('load changes only the speed', () => {
-  // These three have a cleared value or an echo in the very moment of a change. Seed 18 is a known fault: after a
-  // drain without the bridge bit, a retained message that repeats an earlier one can pass for a fetched value.
-  test.each([...seeds(rounds(2, 14)), 15, 29, 49])('story %i', async (seed) =>
+  // These have a cleared value, an echo or a plain message on a retained topic in the very moment of a change.
+  test.each([...seeds(rounds(2, 14)), 15, 18, 29, 49])('story %i', async (seed) =>
     expect((await judgeLoad(seed)).breach).toBeNull(),
   );
+
+  test.each(['takes', 'masks', 0x84] as const)(
+    'each value comes once through the changes of version (bit: %s)',
+    (bit) =>
+      started({ ...MOSQUITTO, bit }, `${UP}, ${DOWN}`, async (box) => {
+        const sent: Sent[] = [];
+        for (let step = 0; step < 300; step++) {
+          for (let n = 0; n < 20 && step < 120; n++) box.publish({ topic: 'up/reading', payload: 'x', qos: 1 });
+          if (step === 160) box.publish({ topic: 'up/typed', payload: 'x', qos: 1, unit: 'K' });
+          // Every other topic is new.
+          sent.push({
+            topic: `down/${step % 2 === 0 ? step : step % 40}`,
+            payload: String(step),
+            qos: 1,
+            retain: true,
+          });
+          box.remote.publish(sent[step]);
+          await box.run(50);
+        }
+        await box.run(15_000);
+        expect([versions(box).includes(4), versions(box).at(-1)]).toEqual([true, 5]);
+        expect([payloads(box.got), box.values.box]).toEqual([payloads(sent), box.values.centre]);
+      }),
+  );
+
+  test('a plain message on a retained topic keeps the bridge at MQTT 5', () =>
+    started(MOSQUITTO, `${UP}, ${DOWN}`, async (box) => {
+      for (const retain of [true, false]) box.remote.publish({ topic: 'down/a', payload: 'x', qos: 1, retain });
+      await stream(box, 6);
+      expect(versions(box)).toEqual([5]);
+    }));
+
+  test('once a denial has made a dead letter, further messages of its topic cross the line once', () =>
+    started(MOSQUITTO, UP, async (box) => {
+      for (let n = 0; n < 100; n++) {
+        for (const topic of ['up/denied', 'up/good']) {
+          box.publish({ topic, payload: 'x', qos: 1 });
+          await box.run(250);
+        }
+      }
+      await box.run(5000);
+      const dead = box.gateway.broker.queues?.find('mqtt:up')?.deadLetters?.length;
+      // The first needs three attempts, since nothing has passed before its second.
+      expect([box.remote.got.length, dead, box.remote.counts.publish]).toEqual([100, 100, 202]);
+    }));
 
   test.each([
     { topic: 'up/alarm', payload: 'x', qos: 2 },

@@ -3,6 +3,7 @@
 //   run.ts [--stories N] [--seed N] [--only load|picky] [--against COMMIT]...
 // --against also plays each picky remote with that release.
 import { parseArgs } from 'node:util';
+import { Random } from '../../harness/random.ts';
 import { checkOut } from '../../upgrade/checkout.ts';
 import { judgeLoad } from './load.ts';
 import { judgePicky } from './picky.ts';
@@ -19,6 +20,9 @@ const releases = await Promise.all(values.against.map((commit) => checkOut(commi
 let [breaches, drains] = [0, 0];
 const report = (breach: string | null): unknown => breach !== null && console.log(`${++breaches}. ${breach}`);
 for (let seed = Number(values.seed); seed < Number(values.seed) + Number(values.stories); seed++) {
+  // The pauses between logins are drawn, and decide what falls into a change.
+  const random = new Random(seed);
+  Math.random = () => random.next() / 2 ** 32;
   if (values.only !== 'picky') {
     const { breach, hasDrained } = await judgeLoad(seed);
     drains += Number(hasDrained);

@@ -38,8 +38,11 @@ export class Retainer {
   private readonly source: string;
   /** Whether a value that was set here is still on its way to the remote. */
   private readonly isOwed: (localTopic: string) => boolean;
+  /** A topic with a value has got a message without RETAIN. Only MQTT 5 surely tells that from an update. */
+  private readonly onMixed: () => void;
 
-  constructor(clock: Clock, source: string, isOwed: (localTopic: string) => boolean) {
+  constructor(clock: Clock, source: string, isOwed: (localTopic: string) => boolean, onMixed: () => void) {
+    this.onMixed = onMixed;
     this.values = new RemoteValues(clock);
     this.refetches = new Refetches(clock.mono());
     this.source = source;
@@ -51,10 +54,10 @@ export class Retainer {
   }
 
   /** Call periodically while connected. Returns the filters and topics for which the bridge is to subscribe again. */
-  tick(client: LocalClient, nowMs: number): string[] {
+  tick(client: LocalClient, nowMs: number, mayAsk: boolean): string[] {
     for (const { localTopic, held } of this.values.tick(nowMs))
       if (held !== null && client.retainedAt?.(localTopic) === held) client.retain?.(localTopic, NOTHING, 0, null);
-    return this.values.isComplete ? this.refetches.due(nowMs) : [];
+    return mayAsk && this.values.isComplete ? this.refetches.due(nowMs) : [];
   }
 
   /** Publishes a message. Returns null if it is a value that subscribers do not get. */
@@ -69,8 +72,10 @@ export class Retainer {
     const fetchesNothing = asked.retainHandling === 2 && terms.carriesProperties;
     if (!from.retain) {
       const outcome = deliver(client, from, to, asked, null);
-      if (outcome.kind === 'accepted' && retainFlag !== 'exact' && asked.retain === null && !fetchesNothing)
+      if (outcome.kind !== 'accepted' || asked.retain !== null || fetchesNothing) return outcome;
+      if (retainFlag !== 'exact' || this.values.hasStrippedLeft)
         this.doubt(client, from, to.topic, asked, retainFlag === 'stripped');
+      else if (this.values.hasValue(from.topic)) this.onMixed();
       return outcome;
     }
     const route: ValueRoute = { filter: asked.remoteTopic ?? null, localTopic: to.topic, retainFlag, fetchesNothing };
@@ -114,7 +119,7 @@ export class Retainer {
     const held = client.retainedAt?.(topic) ?? null;
     const hasValue = held !== null || this.values.hasValue(from.topic);
     if (hasValue) this.values.doubted(from, topic, held);
-    if (hasValue || !isStripped) this.values.seen(from);
+    if (hasValue || !isStripped || this.values.isChangeNear) this.values.seen(from);
     if (hasValue || isStripped) this.refetches.want(asked.remoteTopic ?? from.topic, hasValue);
   }
 }

@@ -31,8 +31,8 @@ import { Transparent } from './transparent.ts';
 import type { FetchCause, RemoteValues } from './values.ts';
 
 const MIRRORED: RetainOptions = { retain: null, retainAsPublished: true, retainHandling: 0 };
-/** The row that says that the bridge has received properties, which it would lose in a fast drain. */
-const RECEIVES_PROPERTIES = 'receives properties';
+/** The row that says that the bridge has received a message which a fast drain would not have kept as it was. */
+const NEEDS_FIVE = 'receives what needs 5';
 /** For this long after a message of QoS 0, the bridge expects the next, which no session would keep. */
 const QOS0_MS = 600_000;
 
@@ -113,7 +113,8 @@ export class Subscriptions implements LocalSide, ReturnPath {
     this.echoes = new Echoes(requests, () => parts.clock.mono(), trail.id);
     this.labels = { bridge: options.name, type: 'mqtt' };
     this.source = `mqtt:${options.name}`;
-    this.retainer = new Retainer(parts.clock, this.source, (topic) => forwards.values.owes(topic));
+    const isOwed = (topic: string): boolean => forwards.values.owes(topic);
+    this.retainer = new Retainer(parts.clock, this.source, isOwed, () => this.notes.set(NEEDS_FIVE, '1'));
     this.values = this.retainer.values;
     this.notes = new RemoteNotes(parts.broker.tables, 'remote', this.source);
     this.unmatched = parts.metrics.cell(BRIDGE_METRICS.unmatched, this.labels);
@@ -126,8 +127,8 @@ export class Subscriptions implements LocalSide, ReturnPath {
     return firstMatch === true || (this.terms.carriesProperties && subProperties.identifier !== null);
   }
 
-  get receivesProperties(): boolean {
-    return this.wanted.size > 0 && this.notes.get(RECEIVES_PROPERTIES) !== undefined;
+  get needsFive(): boolean {
+    return this.wanted.size > 0 && this.notes.get(NEEDS_FIVE) !== undefined;
   }
 
   /** Whether a message could be missed between two connections, because the remote would not keep it. */
@@ -206,9 +207,10 @@ export class Subscriptions implements LocalSide, ReturnPath {
     this.retainer.detach();
   }
 
-  tick(nowMs: number): void {
+  /** @param mayAsk the connection is not about to be replaced, so answers would still come on it */
+  tick(nowMs: number, mayAsk: boolean): void {
     this.echoes.tick(nowMs);
-    if (this.client !== null) this.refetch(this.retainer.tick(this.client, nowMs));
+    if (this.client !== null) this.refetch(this.retainer.tick(this.client, nowMs, mayAsk));
   }
 
   // ---- messages
@@ -233,7 +235,7 @@ export class Subscriptions implements LocalSide, ReturnPath {
       this.count(topic, 'loop');
       return SUCCESS;
     }
-    if (hasOwnProperties(publication.properties)) this.notes.set(RECEIVES_PROPERTIES, '1');
+    if (hasOwnProperties(publication.properties)) this.notes.set(NEEDS_FIVE, '1');
     // A retained value would be fetched again.
     if (publication.qos === 0 && !publication.retain) this.qos0Ms = this.parts.clock.mono();
     const copy = identifiers?.length === 1 && this.mayHaveCopies(topic) ? this.copyOf(topic, identifiers[0]) : null;

@@ -101,6 +101,10 @@ export class RemoteValues {
   private session = 1;
   /** Until a topic has a value, a remote that may keep the flag is never asked again. */
   private hasAnyValue = false;
+  /** That of the latest connection. */
+  private retainFlag: Terms['retainFlag'] = 'exact';
+  /** The session may still hold messages from which the subscriptions of an older version have stripped RETAIN. */
+  hasStrippedLeft = false;
   /** Whether the connection resumes an implied session, and whether all its rules then fetch their values. */
   private resumption: { readonly fetches: boolean } | null = null;
   /** While a fetch is not complete: when its last value came, and when any message did. */
@@ -115,6 +119,11 @@ export class RemoteValues {
     return this.link !== null && this.pending === null;
   }
 
+  /** Whether a change of version will fetch all values, or has just asked for them. */
+  get isChangeNear(): boolean {
+    return this.hasStrippedLeft || (this.link?.terms.drain ?? null) !== null;
+  }
+
   /** Whether answers to a doubt may be on their way. On another connection they would pass for new messages. */
   get isAsking(): boolean {
     return this.pending !== null && [...this.running.values()].some(({ cause }) => cause === 'doubt');
@@ -124,6 +133,8 @@ export class RemoteValues {
   attach(link: RemoteConnection, filters: Iterable<string>, options: MqttBridgeOptions): void {
     const { isResumed, isContinued } = link.terms;
     const fetches = options.subscription.every(({ stored, retainHandling }) => stored === true && retainHandling === 0);
+    this.hasStrippedLeft = isResumed && (this.hasStrippedLeft || this.retainFlag !== 'exact');
+    this.retainFlag = link.terms.retainFlag;
     this.link = link;
     this.connection++;
     if (!isResumed) this.session++;
@@ -179,6 +190,7 @@ export class RemoteValues {
     // A remote may never answer a SUBSCRIBE.
     if (!isSilent || (this.asked.size > 0 && waitedMs - pending.valueMs < FETCH_MS)) return [];
     this.pending = null;
+    this.hasStrippedLeft = false;
     const cleared: Doubt[] = [];
     for (const [topic, memory] of this.topics) {
       const { doubt, served } = memory;
@@ -275,7 +287,7 @@ export class RemoteValues {
 
   /** Subscribers have got a message that may have lost RETAIN. A fetch for another topic's sake may bring it again. */
   seen(publication: Publication): void {
-    if (!this.hasAnyValue) return;
+    if (!this.hasAnyValue && !this.isChangeNear) return;
     const { digests } = this.of(publication.topic);
     // It may have cleared the value. If not, the answer equals the retained copy.
     if (isEmpty(publication)) digests.length = 0;
