@@ -227,7 +227,9 @@ export class ModelRemote {
       const [{ topic: filter, qos, rap, nl, rh }] = packet.subscriptions;
       const isBridge = (login as { bridgeMode?: boolean }).bridgeMode === true && this.make.bit === 'takes';
       const fetches = !rh || (rh === 1 && !session.filters.has(filter));
-      session.filters.set(filter, { qos, keepsFlag: rap === true || isBridge, noLocal: nl === true || isBridge });
+      // The codec sets both options for the bridge bit, whatever this make does with it.
+      const [keepsFlag, noLocal] = login.protocolVersion === 5 ? [rap === true, nl === true] : [isBridge, isBridge];
+      session.filters.set(filter, { qos, keepsFlag, noLocal });
       session.send?.({ cmd: 'suback', messageId, granted: [qos] });
       for (const value of this.retained.values())
         if (fetches && matches(filter, value.topic)) this.offer(session, value, qos);

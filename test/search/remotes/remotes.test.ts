@@ -13,11 +13,13 @@ const UP = 'clientid = box, forwards = [{ local_topic = "up/#" }]';
 const DOWN = 'subscription = [{ remote_topic = "down/#", qos = 1 }]';
 const BOTH = `clientid = box, forwards = [{ local_topic = "down/#", stored = true }], ${DOWN}`;
 
-// The pauses between logins are drawn, and decide what falls into a change.
-beforeEach(() => {
-  const random = new Random(FIRST);
+/** The pauses between logins are drawn, and decide what falls into a change. */
+function seedPauses(seed: number): void {
+  const random = new Random(seed);
   vi.spyOn(Math, 'random').mockImplementation(() => random.next() / 2 ** 32);
-});
+}
+
+beforeEach(() => seedPauses(FIRST));
 afterEach(() => vi.restoreAllMocks());
 
 function started(make: Make, keys: string, story: (box: Box) => Promise<void>, stores = true): Promise<void> {
@@ -42,9 +44,10 @@ const faults = ({ gateway }: Box): string => JSON.stringify(gateway.faults());
 
 describe('load changes only the speed', () => {
   // These have a cleared value, an echo or a plain message on a retained topic in the very moment of a change.
-  test.each([...seeds(rounds(2, 14)), 15, 18, 29, 49])('story %i', async (seed) =>
-    expect((await judgeLoad(seed)).breach).toBeNull(),
-  );
+  test.each([...seeds(rounds(2, 14)), 15, 18, 29, 49, 164, 269, 284])('story %i', async (seed) => {
+    seedPauses(seed);
+    expect((await judgeLoad(seed)).breach).toBeNull();
+  });
 
   test.each(['takes', 'masks', 0x84] as const)(
     'each value comes once through the changes of version (bit: %s)',

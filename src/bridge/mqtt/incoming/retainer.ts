@@ -81,7 +81,8 @@ export class Retainer {
     const route: ValueRoute = { filter: asked.remoteTopic ?? null, localTopic: to.topic, retainFlag, fetchesNothing };
     const held = client.retainedAt?.(to.topic) ?? null;
     const kind = this.values.kindOf(from, route, held);
-    const isOutdated = (kind === 'fetched' || kind === 'known') && !this.isCopy(held) && this.isOwed(to.topic);
+    const isReplaced = this.isOwed(to.topic) || this.values.isCleared(from.topic);
+    const isOutdated = (kind === 'fetched' || kind === 'known') && !this.isCopy(held) && isReplaced;
     const isQuiet = kind === 'known' || isOutdated;
     let outcome: PublishOutcome = UNCHANGED;
     if (!isQuiet) outcome = deliver(client, from, to, asked, TIMES[kind] ?? null);

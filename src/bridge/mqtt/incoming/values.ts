@@ -71,6 +71,8 @@ class TopicMemory {
   sharedIn = 0;
   /** The bridge has given the remote a value, so the first to come in a quiet fetch is the answer. */
   wasSent = false;
+  /** The bridge has cleared it at the remote during a fetch, whose answer is then out of date. */
+  isCleared = false;
   /** A fetch brings one value for each local topic, and these have had theirs. */
   served: (readonly [Fetch, localTopic: string])[] = [];
   /** Of the last value that subscribers have had, and of the messages since that may have lost RETAIN. */
@@ -95,6 +97,8 @@ export class RemoteValues {
    * The filters that await their SUBACK; with the cause if their fetch begins only then, behind the session's messages.
    */
   private readonly asked = new Map<string, FetchCause | null>();
+  /** Messages have come ahead of a SUBACK. More of them may follow it, and so come between it and the values. */
+  private isBusy = false;
   private link: Pick<RemoteConnection, 'terms' | 'confirmed' | 'roundTripMs'> | null = null;
   /** Serial numbers. */
   private connection = 0;
@@ -159,6 +163,7 @@ export class RemoteValues {
     this.known.add(topicFilter);
     if (isShared(topicFilter) || retainHandling === 2 || (retainHandling === 1 && !isNew)) return;
     const waits = cause !== 'doubt' && this.link?.terms.isResumed === true;
+    if (this.asked.size === 0) this.isBusy = false;
     this.asked.set(topicFilter, waits ? cause : null);
     this.expectValues();
     if (!waits) this.running.set(topicFilter, { cause, beganMs: this.clock.mono() });
@@ -194,6 +199,8 @@ export class RemoteValues {
     const cleared: Doubt[] = [];
     for (const [topic, memory] of this.topics) {
       const { doubt, served } = memory;
+      memory.wasSent &&= !memory.isCleared;
+      memory.isCleared = false;
       const answers = doubt === null ? [] : this.fetchesOf(null, topic).filter(({ beganMs }) => beganMs >= doubt.atMs);
       if (doubt === null || answers.length === 0) continue;
       memory.doubt = null;
@@ -209,6 +216,7 @@ export class RemoteValues {
     const { resumption, connection, link } = this;
     const { topic, dup, retain, payloadStart, payloadEnd } = publication;
     if (this.pending !== null) this.pending.messageMs = this.clock.mono();
+    this.isBusy ||= this.asked.size > 0;
     if (resumption === null || link === null) return 'new';
     const isValue = retain || (link.terms.retainFlag !== 'exact' && this.hasValue(topic));
     const memory = isValue ? this.of(topic) : this.topics.get(topic);
@@ -256,7 +264,8 @@ export class RemoteValues {
     // If the value was cleared just before a change, the copy is out of date, and no answer will come.
     const isStale = memory?.doubt?.isEmpty === true && quiet.some(({ cause }) => cause === 'change');
     const isSame = !isStale && isHeld(publication, held);
-    if (quiet.some(awaits) && (memory?.wasSent === true || wasSeen() || isSame)) return 'known';
+    const isOwn = this.pending !== null && memory?.wasSent === true;
+    if (quiet.some(awaits) && (isOwn || wasSeen() || isSame)) return 'known';
     return retainFlag === 'exact' && (route.fetchesNothing || !awaits(this.latest)) ? 'new' : 'old';
   }
 
@@ -268,6 +277,9 @@ export class RemoteValues {
     const answered = kind === 'fetched' ? this.fetchesOf(filter, topic) : [];
     if (kind === 'known') answered.push(...running);
     else memory.digests = [digestOf(publication)];
+    // No answer follows a message that has been published after the SUBSCRIBE.
+    if (kind === 'old' && (!this.isBusy || this.pending === null))
+      answered.push(...running.filter(({ cause }) => cause !== 'connect'));
     memory.wasSent &&= !isEmpty(publication);
     memory.hasValue = this.hasAnyValue = true;
     if (kind === 'new') return;
@@ -281,8 +293,15 @@ export class RemoteValues {
 
   /** The bridge has sent a message with RETAIN on a topic that it reads. */
   sent(topic: string, clears: boolean): void {
-    this.of(topic).wasSent = !clears;
+    const memory = this.of(topic);
+    memory.isCleared = clears && this.pending !== null;
+    if (!memory.isCleared) memory.wasSent = !clears;
     this.hasAnyValue = true;
+  }
+
+  /** Whether the bridge has cleared a topic since it has asked for its value. */
+  isCleared(topic: string): boolean {
+    return this.topics.get(topic)?.isCleared === true;
   }
 
   /** Subscribers have got a message that may have lost RETAIN. A fetch for another topic's sake may bring it again. */

@@ -307,7 +307,8 @@ export class Forwards implements GuardUser, ReturnPath {
     }
     const unwanted = this.unwanted(rule, publication, qos);
     const comesLater = unwanted === null || (unwanted === 'away' && rule.options.stored === true);
-    if (publication.retain && rule.readTree !== null && comesLater) this.values.delayed(publication);
+    if (publication.retain && rule.readTree !== null && comesLater)
+      this.values.delayed(publication, this.parts.clock.steady());
     if (unwanted !== null) {
       this.drop(rule, unwanted, topic, origin);
       return;
@@ -443,7 +444,7 @@ export class Forwards implements GuardUser, ReturnPath {
   forwarded(entry: Entry, payloadBytes: number): void {
     const { counters } = this.mappingOf(entry);
     const { message } = entry;
-    if (message.retain && entry.qos > 0) this.values.delivered(message.topic, message.payload);
+    if (message.retain && entry.qos > 0) this.values.delivered(entry);
     counters.forwarded.value++;
     counters.bytes.value += payloadBytes;
   }

@@ -9,6 +9,7 @@
 import { crc32 } from 'node:zlib';
 import type { LocalClient, LocalReceiver, LocalSubscription } from '../../../broker/broker.ts';
 import type { Publication } from '../../../mqtt/message.ts';
+import type { Entry } from '../../../queue/queue.ts';
 import type { RemoteNotes } from '../line/notes.ts';
 
 /** A rule of `forwards`. */
@@ -35,7 +36,7 @@ interface Replay {
 export class OwnValues {
   /** The value that a rule is getting now is to be sent even if it came from the remote. */
   isGivingBack = false;
-  /** A row is "<local topic>" -> the digest of the owed value. */
+  /** A row is "<local topic>" -> "<digest of the owed value> <steady time at which it was set>". */
   private readonly owed: RemoteNotes;
   private readonly replays: { read?: Replay; unread?: Replay } = {};
 
@@ -85,13 +86,14 @@ export class OwnValues {
   }
 
   /** A retained message waits in the queue, or for the next connect. */
-  delayed(publication: Publication): void {
-    this.owed.set(publication.topic, String(crc32(publication.payload())));
+  delayed(publication: Publication, nowMs: number): void {
+    this.owed.set(publication.topic, `${crc32(publication.payload())} ${nowMs}`);
   }
 
-  /** The remote has acknowledged a retained message. */
-  delivered(localTopic: string, payload: Uint8Array): void {
-    if (this.owes(localTopic) && this.owed.get(localTopic) === String(crc32(payload))) this.owed.delete(localTopic);
+  /** The remote has acknowledged a retained message. An earlier one may have the same payload as the owed value. */
+  delivered({ message: { topic, payload }, queuedAt }: Entry): void {
+    const [digest, setMs] = this.owed.get(topic)?.split(' ').map(Number) ?? [];
+    if (queuedAt >= setMs && digest === crc32(payload)) this.owed.delete(topic);
   }
 
   /** Nothing waits any more, so what is still noted was dropped, or went without an answer. */
