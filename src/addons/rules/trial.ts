@@ -9,7 +9,7 @@ import { type CompiledRule, type RuleSource, sourceFor } from './compiler.ts';
 import type { OneTrial, RuleSample, RuleTargets, RuleTrial } from './rules.ts';
 import { samplesOf } from './samples.ts';
 import { type ItemOutcome, type ItemResult, type SplitInput, split } from './split.ts';
-import { type RuleInput, Transform, type TransformOutcome } from './transform.ts';
+import { Transform, type TransformOutcome } from './transform.ts';
 
 /** Total payload bytes that a watch collects. */
 const MOST_BYTES = 1 << 20;
@@ -89,39 +89,31 @@ export function tryRule(
   now: () => number,
   properties: Properties | null = null,
 ): RuleTrial {
-  const source = sourceFor(rule, sample.topic);
-  if (source === undefined) return UNMATCHED;
-  const trials = inputsOf(rule, sample, properties).map((one) => tryInput(rule, source, one, sample, now));
+  const trials = inputsOf(rule, sample, properties)?.map((one) => tryInput(rule, one, now));
+  if (trials === undefined) return UNMATCHED;
   if (trials.length === 1) return trials[0];
   const items = trials.flatMap((one, i) => one.items ?? { key: String(i), ...one });
   return { ...(trials.find(({ outcome }) => outcome === 'passed') ?? trials[0]), items };
 }
 
-/** The messages that a rule sees in a sample. */
-export function inputsOf(rule: CompiledRule, sample: RuleSample, properties: Properties | null): RuleInput[] {
-  const { topic, retain } = sample;
+/** The messages that a rule sees in a sample; null if it does not take the topic. */
+export function inputsOf(rule: CompiledRule, sample: RuleSample, properties: Properties | null): SplitInput[] | null {
+  const { topic, retain, qos, clientId, username } = sample;
+  const source = sourceFor(rule, topic);
+  if (source === undefined) return null;
+  const origin = { kind: 'client', clientId, username, bridge: null } as const;
   return [sample.payload, ...(sample.further ?? [])].flatMap((buffer) => {
-    const input = { topic, buffer, payloadStart: 0, payloadEnd: buffer.length, retain, properties };
-    return (rule.options.silentForMs === 0 && samplesOf(rule, input)) || [input];
+    const whole = { topic, buffer, payloadStart: 0, payloadEnd: buffer.length, retain, properties };
+    const inputs = (rule.options.silentForMs === 0 && samplesOf(rule, whole)) || [whole];
+    return inputs.map((input) => ({ source, input, qos, origin }));
   });
 }
 
-function tryInput(
-  rule: CompiledRule,
-  source: RuleSource,
-  input: RuleInput,
-  sample: RuleSample,
-  now: () => number,
-): RuleTrial {
+function tryInput(rule: CompiledRule, from: SplitInput, now: () => number): RuleTrial {
   const transform = new Transform(rule, now);
-  const { qos, clientId, username } = sample;
-  if (rule.each !== null)
-    return tryItems(rule, transform, {
-      source,
-      input,
-      qos,
-      origin: { kind: 'client', clientId, username, bridge: null },
-    });
+  if (rule.each !== null) return tryItems(rule, transform, from);
+  const { source, input, qos } = from;
+  const { clientId, username } = from.origin;
   const isWatched = rule.options.silentForMs > 0;
   const outcome = isWatched
     ? transform.select(input, qos, clientId, username)
@@ -129,7 +121,7 @@ function tryInput(
   if (outcome === 'filtered') return { outcome, reason: transform.explained('where is false') };
   if (outcome !== 'passed') return failure(outcome, transform.error);
   if (rule.changed !== null && transform.changedValue() === null) return failure('error', transform.error);
-  return isWatched ? tryAlarm(rule, transform, source, input.topic, now()) : resultIn(rule, transform, sample.qos);
+  return isWatched ? tryAlarm(rule, transform, source, input.topic, now()) : resultIn(rule, transform, qos);
 }
 
 function tryItems(rule: CompiledRule, transform: Transform, message: SplitInput): RuleTrial {

@@ -1,6 +1,6 @@
 // Dry-runs a rule with `every` on a few messages of one topic: the samples that they give if no other message comes.
 import type { Properties } from '../../../mqtt/property.ts';
-import { type CompiledRule, sourceFor } from '../compiler.ts';
+import type { CompiledRule } from '../compiler.ts';
 import type { OneTrial, RuleSample, RuleTrial } from '../rules.ts';
 import { Transform } from '../transform.ts';
 import { failure, inputsOf, resultIn, UNMATCHED } from '../trial.ts';
@@ -13,22 +13,20 @@ export function trySamples(
   properties: Properties | null,
   nowMs: number,
 ): RuleTrial {
-  const { topic, qos, clientId, username } = sample;
-  const source = sourceFor(rule, topic);
-  if (source === undefined) return UNMATCHED;
-  const origin = { kind: 'client', clientId, username, bridge: null } as const;
+  const inputs = inputsOf(rule, sample, properties);
+  if (inputs === null) return UNMATCHED;
   const finder = new FieldFinder(rule, () => nowMs);
   const transform = new Transform(rule, () => nowMs);
   const groups = new Map<string, Map<string, string>>();
   const items: (OneTrial & { key: string })[] = [];
-  for (const input of inputsOf(rule, sample, properties)) {
-    if (input.payloadEnd === 0) {
+  for (const from of inputs) {
+    if (from.input.payloadEnd === 0) {
       groups.clear();
       continue;
     }
-    for (const one of finder.find({ source, input, qos, origin }, { items: 0, bytes: 0 })) {
+    for (const one of finder.find(from, { items: 0, bytes: 0 })) {
       const key = one.key ?? '';
-      const place = finder.placeOf(topic, one.key);
+      const place = finder.placeOf(sample.topic, one.key);
       if (one.outcome !== 'passed') items.push({ key, ...failure(one.outcome, one.error) });
       else if (place === null) items.push({ key, ...failure('invalid-topic', '') });
       else groups.set(place.group, (groups.get(place.group) ?? new Map<string, string>()).set(place.label, one.json));

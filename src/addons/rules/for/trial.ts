@@ -1,6 +1,6 @@
 // Dry-runs a rule with `for`: the alarm that follows if the last of a few messages stays the last one of its topic.
 import type { Properties } from '../../../mqtt/property.ts';
-import { type CompiledRule, sourceFor } from '../compiler.ts';
+import type { CompiledRule } from '../compiler.ts';
 import { resultQos } from '../output.ts';
 import type { RuleSample, RuleTrial } from '../rules.ts';
 import { Transform } from '../transform.ts';
@@ -13,9 +13,9 @@ export function tryCondition(
   nowMs: number,
 ): RuleTrial {
   const { topic, qos, clientId, username } = sample;
-  const source = sourceFor(rule, topic);
-  const input = inputsOf(rule, sample, properties).at(-1);
-  if (source === undefined || input === undefined) return UNMATCHED;
+  const last = inputsOf(rule, sample, properties)?.at(-1);
+  if (last === undefined) return UNMATCHED;
+  const { source, input } = last;
   const transform = new Transform(rule, () => nowMs);
   const selected = transform.select(input, qos, clientId, username);
   const outcome = selected === 'passed' ? transform.runCondition(source, topic, true, nowMs) : selected;

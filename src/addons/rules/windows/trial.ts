@@ -1,6 +1,6 @@
 // Dry-runs a rule with `window` on a few samples: the windows that they give if no other reading comes.
 import type { Properties } from '../../../mqtt/property.ts';
-import { type CompiledRule, sourceFor } from '../compiler.ts';
+import type { CompiledRule } from '../compiler.ts';
 import { keyIn } from '../items.ts';
 import type { OneTrial, RuleSample, RuleTrial } from '../rules.ts';
 import { Transform } from '../transform.ts';
@@ -19,10 +19,8 @@ export function tryWindows(
   properties: Properties | null,
   nowMs: number,
 ): RuleTrial {
-  const { topic, qos, clientId, username } = sample;
-  const source = sourceFor(rule, topic);
-  if (source === undefined) return UNMATCHED;
-  const origin = { kind: 'client', clientId, username, bridge: null } as const;
+  const inputs = inputsOf(rule, sample, properties);
+  if (inputs === null) return UNMATCHED;
   const finder = new ReadingFinder(rule, () => nowMs);
   const transform = new Transform(rule, () => nowMs);
   const { windowMs, shifts } = rule.options;
@@ -35,8 +33,8 @@ export function tryWindows(
     const trial = outcome === 'passed' ? resultIn(rule, transform, 1) : failure(outcome, transform.error);
     items.push({ key: keyIn(series), ...(untimed.delete(series) && { reason: UNTIMED }), ...trial });
   };
-  for (const input of inputsOf(rule, sample, properties))
-    for (const one of finder.find({ source, input, qos, origin }, nowMs, { items: 0, bytes: 0 }, null)) {
+  for (const from of inputs)
+    for (const one of finder.find(from, nowMs, { items: 0, bytes: 0 }, null)) {
       const key = one.key ?? '';
       if (one.outcome !== 'passed') {
         items.push({ key, ...failure(one.outcome, one.error) });
