@@ -63,7 +63,8 @@ export function drawLoadStory(seed: number): LoadStory {
     { first: 8000, perSecond: 0 },
     { first: 0, perSecond: 400 },
   ]);
-  for (let n = random.below(4); n > 0; n--) {
+  // Where the bit is masked, a topic's first value waits for the next subscription, as the manual says.
+  for (let n = bit === 'masks' ? 0 : random.below(4); n > 0; n--) {
     const message = { topic: `down/new${n}`, payload: 'on', qos: 1, retain: true } as const;
     events.set(random.below(SECONDS * 10), { isLocal: false, message });
   }
