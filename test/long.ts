@@ -21,6 +21,7 @@ export const HEAVY: readonly string[] = [
   'test/search/{chains/order,known/seeds,limits/idle-peers,limits/ledger,model/flows/flows,simulate/short}.test.ts',
   'test/store/{convert,damage,sqlite}.test.ts',
   'test/upgrade/data.test.ts',
+  'test/upgrade/meters.test.ts',
 ];
 
 /** The long suites that CI runs. They guard the main job and the hard promises, and have to fit into a few minutes. */

@@ -63,7 +63,7 @@ for (const release of RELEASES.slice(-1))
       expect(await comes(() => arrived.has('works/a/x waited'))).toBe(true);
       expect([await valueAt(box, 'persistence.sync'), keptBy(box)]).toEqual([
         'off',
-        expect.stringContaining('works/a/#'),
+        expect.stringContaining(`works/\${site.name}/#`),
       ]);
     });
 

@@ -23,7 +23,7 @@ async function upgraded(format: number): Promise<{ gateway: KillGateway; remote:
   const remote = new KillRemote();
   const gateway = new KillGateway(program, sceneConf(await remote.start()));
   onTestFinished(() => gateway.remove().finally(() => remote.stop()));
-  restoreData(gateway, format);
+  restoreData(gateway, `data-${format}`);
   await gateway.start();
   return { gateway, remote };
 }

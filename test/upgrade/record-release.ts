@@ -7,9 +7,10 @@ import { TestPostgres } from '../harness/postgres.ts';
 import { startRedis } from '../harness/redis.ts';
 import { recordBacklog } from './backlog.ts';
 import { checkOut } from './checkout.ts';
+import { recordMeters } from './meters.ts';
 import { dump, leaveInRedis, openRedis, redisConf } from './redis.ts';
 import { dataOf, vector } from './scene.ts';
-import { KINDS, openServices, RELEASES, type Recorded, Site, WITH_BACKLOG } from './stored.ts';
+import { KINDS, openServices, RELEASES, type Recorded, Site, WITH_BACKLOG, WITH_METERS } from './stored.ts';
 
 const index = (RELEASES as readonly string[]).indexOf(process.argv[2]);
 if (index < 0) throw new Error(`name one of ${RELEASES.join(', ')}`);
@@ -36,6 +37,9 @@ try {
     const backlog = await recordBacklog(program, database).finally(() => database.stop());
     writeFileSync(vector(`backlog-${release}`), gzipSync(JSON.stringify(backlog), { level: 9 }));
   }
+
+  if (WITH_METERS.includes(release))
+    writeFileSync(vector(`meters-${release}`), gzipSync(JSON.stringify(await recordMeters(program)), { level: 9 }));
 
   const server = await startRedis();
   const [gateway, redis] = [new KillGateway(program, redisConf(server.url)), openRedis(server.url)];

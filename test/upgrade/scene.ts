@@ -74,8 +74,8 @@ export function saveData(data: Record<string, string>, format: number): void {
   writeFileSync(vector(`data-${format}`), gzipSync(JSON.stringify(data), { level: 9 }));
 }
 
-export function restoreData({ folder }: KillGateway, format: number): void {
+export function restoreData({ folder }: KillGateway, name: string): void {
   mkdirSync(path.join(folder, 'data'));
-  for (const [name, bytes] of Object.entries(readVector<Record<string, string>>(`data-${format}`)))
-    writeFileSync(path.join(folder, 'data', name), bytes, 'latin1');
+  for (const [file, bytes] of Object.entries(readVector<Record<string, string>>(name)))
+    writeFileSync(path.join(folder, 'data', file), bytes, 'latin1');
 }
