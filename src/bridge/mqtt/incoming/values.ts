@@ -277,18 +277,18 @@ export class RemoteValues {
     const answered = kind === 'fetched' ? this.fetchesOf(filter, topic) : [];
     if (kind === 'known') answered.push(...running);
     else memory.digests = [digestOf(publication)];
-    // No answer follows a message that has been published after the SUBSCRIBE.
-    if (kind === 'old' && (!this.isBusy || this.pending === null))
-      answered.push(...running.filter(({ cause }) => cause !== 'connect'));
     memory.wasSent &&= !isEmpty(publication);
     memory.hasValue = this.hasAnyValue = true;
-    if (kind === 'new') return;
     if (answered.length > 0 && held !== null) memory.sharedIn = this.session;
-    const others = memory.served.filter(([fetch, local]) =>
-      fetch === this.latest ? local !== localTopic : running.includes(fetch),
+    if (answered.length > 0 && this.pending !== null) this.pending.valueMs = this.clock.mono();
+    if (kind !== 'new') answered.push(this.latest);
+    // No answer follows a message that was published after the SUBSCRIBE.
+    if (!this.isBusy || this.pending === null) answered.push(...running.filter(({ cause }) => cause !== 'connect'));
+    const kept = memory.served.filter(
+      ([fetch, local]) =>
+        (fetch === this.latest || running.includes(fetch)) && !(local === localTopic && answered.includes(fetch)),
     );
-    memory.served = [...others, ...[this.latest, ...answered].map((fetch) => [fetch, localTopic] as const)];
-    if (this.pending !== null && answered.length > 0) this.pending.valueMs = this.clock.mono();
+    memory.served = [...kept, ...[...new Set(answered)].map((fetch) => [fetch, localTopic] as const)];
   }
 
   /** The bridge has sent a message with RETAIN on a topic that it reads. */
