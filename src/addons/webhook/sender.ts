@@ -30,6 +30,8 @@ export interface SenderParts {
   readonly http: HttpClient;
   readonly clock: Clock;
   readonly log: Log;
+  /** The same, at a limited rate. */
+  readonly warn: Log;
   readonly sent: Cell;
   readonly failures: Cell;
   /** Counts a dead letter. */
@@ -114,6 +116,10 @@ export class WebhookSender extends SinkSender {
 
   givenUp({ history: { failure } }: Delivery): void {
     this.parts.lost(failure === 'rejected' ? 'refused' : 'failed');
+  }
+
+  deferred({ key, history }: Delivery): void {
+    this.parts.warn('warn', 'HOOK-DEFERRED', { clientid: key, error: history.reason });
   }
 
   paused(reason: string | null): void {

@@ -117,6 +117,7 @@ export class Webhook implements RuleTarget {
       http: this.http,
       clock,
       log,
+      warn: this.warn,
       sent: metrics.cell(WEBHOOK_METRICS.sent),
       failures: metrics.cell(WEBHOOK_METRICS.failures),
       lost: (reason) => this.count(reason, 1),

@@ -143,6 +143,7 @@ export const MESSAGES = {
   'HOOK-DROPPED': 'webhook events are dropped',
   'HOOK-SILENT': 'these webhook events are not supported and never sent',
   'HOOK-DOWN': 'the webhook does not answer; events are queued',
+  'HOOK-DEFERRED': 'the webhook keeps refusing an event while it takes others; later ones of its client wait',
   'HOOK-UP': 'the webhook has recovered',
   'OTLP-DOWN': 'the OpenTelemetry collector is not responding; spans are queued',
   'OTLP-UP': 'the OpenTelemetry collector has recovered',

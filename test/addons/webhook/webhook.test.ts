@@ -7,11 +7,11 @@ import { createServer as createHttpsServer, type Server as HttpsServer } from 'n
 import type { AddressInfo } from 'node:net';
 import { dirname, join } from 'node:path';
 import type { TLSSocket } from 'node:tls';
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterEach, describe, expect, test, vi } from 'vitest';
 import { base62 } from '../../../src/addons/webhook/body.ts';
 import { Webhook, type WebhookSettings } from '../../../src/addons/webhook/webhook.ts';
 import { type Clock, systemClock } from '../../../src/base/clock.ts';
-import { nullLog } from '../../../src/base/log/log.ts';
+import { type Log, nullLog } from '../../../src/base/log/log.ts';
 import { Metrics } from '../../../src/base/metrics.ts';
 import type { BrokerEvent, ClientView } from '../../../src/broker/broker.ts';
 import { Message, Publication } from '../../../src/mqtt/message.ts';
@@ -96,7 +96,7 @@ interface Bench {
   replace(settings: Partial<WebhookSettings>): Promise<void>;
 }
 
-async function bench(settings: Partial<WebhookSettings> = {}): Promise<Bench> {
+async function bench(settings: Partial<WebhookSettings> = {}, log: Log = nullLog): Promise<Bench> {
   const service = new Service();
   services.push(service);
   service.server.listen(0, '127.0.0.1');
@@ -135,7 +135,7 @@ async function bench(settings: Partial<WebhookSettings> = {}): Promise<Bench> {
       },
     },
     clock,
-    log: nullLog,
+    log,
     metrics,
   };
   const all: WebhookSettings = {
@@ -379,6 +379,17 @@ test.each([400, 401, 403, 404, 302, 500, null])(
     expect([b.pauses[0], b.pauses[1], b.pauses[31], b.pauses[32]]).toEqual([100, 200, 5000, 30_000]);
   },
 );
+
+test('the log names a client whose events wait behind one that alone draws 502', async () => {
+  const log = vi.fn<Log>();
+  const b = await bench({}, log);
+  b.service.verdict = (body) => (body.includes('"bad"') ? 502 : 200);
+  b.publish('c1', 'bad');
+  const deferred = () => log.mock.calls.find(([, id]) => id === 'HOOK-DEFERRED')?.[2];
+  await expect
+    .poll(() => b.publish('c2', 'good') && deferred())
+    .toEqual({ clientid: 'c1', error: expect.stringContaining('502') });
+});
 
 test('the pause lasts as long as Retry-After says', async () => {
   const b = await bench();
