@@ -73,6 +73,8 @@ class TopicMemory {
   wasSent = false;
   /** The bridge has cleared it at the remote during a fetch, whose answer is then out of date. */
   isCleared = false;
+  /** When its latest message with RETAIN came. */
+  takenMs = Number.NEGATIVE_INFINITY;
   /** A fetch brings one value for each local topic, and these have had theirs. */
   served: (readonly [Fetch, localTopic: string])[] = [];
   /** Of the last value that subscribers have had, and of the messages since that may have lost RETAIN. */
@@ -97,7 +99,7 @@ export class RemoteValues {
    * The filters that await their SUBACK; with the cause if their fetch begins only then, behind the session's messages.
    */
   private readonly asked = new Map<string, FetchCause | null>();
-  /** Messages have come ahead of a SUBACK. More of them may follow it, and so come between it and the values. */
+  /** Messages have come ahead of a SUBACK, and no value yet. More of them may follow it, ahead of the values. */
   private isBusy = false;
   private link: Pick<RemoteConnection, 'terms' | 'confirmed' | 'roundTripMs'> | null = null;
   /** Serial numbers. */
@@ -265,7 +267,9 @@ export class RemoteValues {
     const isStale = memory?.doubt?.isEmpty === true && quiet.some(({ cause }) => cause === 'change');
     const isSame = !isStale && isHeld(publication, held);
     const isOwn = this.pending !== null && memory?.wasSent === true;
-    if (quiet.some(awaits) && (isOwn || wasSeen() || isSame)) return 'known';
+    // An answer may be late on a slow line, but not so far behind another message of its topic.
+    const isDue = (fetch: Fetch): boolean => this.pending !== null || (memory?.takenMs ?? 0) < fetch.beganMs;
+    if (quiet.some((fetch) => awaits(fetch) && isDue(fetch)) && (isOwn || wasSeen() || isSame)) return 'known';
     return retainFlag === 'exact' && (route.fetchesNothing || !awaits(this.latest)) ? 'new' : 'old';
   }
 
@@ -279,11 +283,13 @@ export class RemoteValues {
     else memory.digests = [digestOf(publication)];
     memory.wasSent &&= !isEmpty(publication);
     memory.hasValue = this.hasAnyValue = true;
+    memory.takenMs = this.clock.mono();
+    this.isBusy &&= kind !== 'known' || this.asked.size > 0;
     if (answered.length > 0 && held !== null) memory.sharedIn = this.session;
     if (answered.length > 0 && this.pending !== null) this.pending.valueMs = this.clock.mono();
     if (kind !== 'new') answered.push(this.latest);
     // No answer follows a message that was published after the SUBSCRIBE.
-    if (!this.isBusy || this.pending === null) answered.push(...running.filter(({ cause }) => cause !== 'connect'));
+    if (!this.isBusy) answered.push(...running.filter(({ cause }) => cause !== 'connect'));
     const kept = memory.served.filter(
       ([fetch, local]) =>
         (fetch === this.latest || running.includes(fetch)) && !(local === localTopic && answered.includes(fetch)),
