@@ -135,9 +135,7 @@ export abstract class QueueContents implements LaneOwner {
 
   /** Whether others give back their spare room for it (spare.ts). */
   get isClaimant(): boolean {
-    const { sum, dead } = this.setup;
-    const isNamed = sum === this.parts.stored.named;
-    return isNamed && this.store !== null && dead !== true && this.capacity.limits.assured === undefined;
+    return this.store !== null && this.setup.dead !== true && this.capacity.limits.assured === undefined;
   }
 
   get inLine(): number {

@@ -172,6 +172,8 @@ export interface QueueUser {
   dropped(reason: QueueDrop, count: number, envelope: Envelope | null): void;
   /** The entry is about to be moved to another queue. */
   moving?(entry: Entry): void;
+  /** The topic filters that fill the queue, unless its rules name them. */
+  filters?(): Iterable<string>;
   /** An entry has moved up to a higher priority. */
   promoted?(from: QueuePosition, entry: Entry): void;
   /** Entries that are still in the queue, but that the receiver has already counted as delivered. */

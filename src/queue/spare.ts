@@ -1,11 +1,11 @@
 // Room in the store that was only spare is given back when a queue needs it. Made by queues.ts.
 //
 // A *holder* has spare room: a queue beyond its assured room, or the dead letters of a queue. A *claimant* is any other
-// stored queue of a bridge or an add-on. When the free room comes near what a claimant needs for its share, the holders
+// stored queue. When the free room comes near what a claimant needs for its share, the holders
 // give up messages: first the dead letters of denials, and then the oldest messages of the largest holder. Invariants:
 //   1. No claimant drops or refuses for room that can be given back. That room counts as free for its share.
 //   2. A holder keeps its assured room, all that it has sent, and every dead letter that is not a denial.
-//   3. A message for several queues is stored once. So a holder keeps the messages that a bridge is waiting to send
+//   3. A message for several queues is stored once. So a holder keeps the messages that a claimant is waiting to send
 //      too, since dropping them would free nothing.
 // A holder is read page by page, and the room is free only after a commit. Hence the head start of MARGIN. If a
 // burst uses up half of that, its publishers are paused until the room is there.
@@ -61,6 +61,8 @@ export class SpareRoom {
   private readonly store: QueueStore | null;
   private readonly named: () => Iterable<QueueContents>;
   private readonly holders = new Map<QueueContents, Search>();
+  /** The queues that have claimed room. Of the sessions, only these are asked whether they have a message too. */
+  private readonly claimants = new Set<QueueContents>();
   /** A holder's `bytesOut` at a commit. The room of what has left since may not be free yet. */
   private readonly committedOut = new WeakMap<QueueContents, number>();
   /** What the holders can give. It is kept until the end of the tick, so that a burst does not walk them each time. */
@@ -81,8 +83,9 @@ export class SpareRoom {
     this.committedOut.set(holder, holder.totals.bytesOut);
   }
 
-  delete(holder: QueueContents): void {
-    this.holders.delete(holder);
+  delete(queue: QueueContents): void {
+    this.holders.delete(queue);
+    this.claimants.delete(queue);
   }
 
   stop(): void {
@@ -121,6 +124,7 @@ export class SpareRoom {
   /** The queue is about to grow. Has room given back if it needs that. */
   claim(queue: QueueContents): void {
     if (this.state === 'stopped' || this.bytesFor(queue) === 0) return;
+    this.claimants.add(queue);
     if (this.lackOf(queue) > this.marginBytes / 2) this.store?.pausePublishers?.(true);
     if (this.state === 'giving') return;
     this.state = 'giving';
@@ -222,12 +226,16 @@ export class SpareRoom {
     return kept !== null && !this.sharedTest()(kept.topic, kept.queuedAt);
   }
 
-  /** Tells whether a claimant has a message too: a rule of it takes the topic, and it has had messages since then. */
+  /** Tells whether a claimant has a message too: it takes the topic, and it has had messages since then. */
   private sharedTest(): (topic: string, queuedAt: number) => boolean {
-    const waiting = [...this.named()].filter(({ isClaimant, depth }) => isClaimant && depth > 0);
-    const spans = waiting.map(({ rules, oldestAt }) => ({ rules, sinceAt: oldestAt - SAME_TURN_MS }));
-    return (topic, queuedAt) =>
-      spans.some(({ rules, sinceAt }) => queuedAt >= sinceAt && rules.some((rule) => matches(rule.localTopic, topic)));
+    const sinceAt = new Map<string, number>();
+    for (const { isClaimant, depth, rules, user, oldestAt } of new Set([...this.named(), ...this.claimants])) {
+      if (!isClaimant || depth === 0) continue;
+      for (const filter of user?.filters?.() ?? rules.map(({ localTopic }) => localTopic))
+        sinceAt.set(filter, Math.min(sinceAt.get(filter) ?? oldestAt, oldestAt - SAME_TURN_MS));
+    }
+    const spans = [...sinceAt];
+    return (topic, queuedAt) => spans.some(([filter, atMs]) => queuedAt >= atMs && matches(filter, topic));
   }
 }
 

@@ -90,6 +90,20 @@ test.for([
   expect(await numbersIn(abandoned)).toEqual(range(3501 - abandoned.length, 3500));
 });
 
+test.for([
+  ['gets the room of an absent push', 'a', true],
+  ['takes no message from a push that it has too', 'b', false],
+] as const)('a session with written limits %s', async ([, pushed, isGiven]) => {
+  const { session, bridge, publish } = await setUp();
+  const written = session('s', false, { ...UNWRITTEN, assured: undefined });
+  written.user = { readable() {}, dropped() {}, filters: () => ['b'] };
+  const push = bridge('nng:push', pushed, { assured: { count: 1024, bytes: MB }, overflow: 'drop_newest' });
+  await publish(3000, isGiven ? { a: [push] } : { b: [push, written] });
+  const before = push.length;
+  await publish(OUTAGE - written.length, { b: [written] });
+  expect([written.length, before, push.length < before]).toEqual([OUTAGE, 3000, isGiven]);
+});
+
 test('a session that has got nothing since a restart gives its room back too', async () => {
   const before = await setUp();
   await before.publish(3500, { other: [before.session('a')] });

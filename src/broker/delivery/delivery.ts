@@ -241,6 +241,8 @@ export interface OutboxServices {
 
 /** The session, as its outbox sees it. */
 export interface OutboxOwner {
+  /** By topic filter. */
+  readonly subscriptions?: ReadonlyMap<string, unknown>;
   /** Whether the session's current user may read a topic. Rechecked for queued messages at delivery time. */
   mayReceive(topic: string): boolean;
   /** Hands an undeliverable message to another member of its shared subscription (MQTT 5.0 section 4.8.2). */

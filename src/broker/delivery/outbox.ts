@@ -577,6 +577,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
     );
     queue.user = {
       readable: () => this.windowOpened(),
+      filters: () => this.owner.subscriptions?.keys() ?? [],
       dropped: (reason, count, envelope) => {
         if (envelope?.qos === 0) this.qos0Count--;
         this.tally.countDrop(reason, count);
