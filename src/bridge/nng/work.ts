@@ -11,6 +11,7 @@
 import type { Flushable } from '../../base/flow/turn.ts';
 import { type Log, limitLog } from '../../base/log/log.ts';
 import type { LocalClient } from '../../broker/broker.ts';
+import type { ArrivalTime } from '../../mqtt/arrival-time.ts';
 import { type Publication, UNHURRIED } from '../../mqtt/message.ts';
 import { failureText, type PublishOutcome, UNHEARD } from '../../mqtt/outcome.ts';
 import type { Qos } from '../../mqtt/packet.ts';
@@ -365,8 +366,17 @@ export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarg
     this.parts.turn.leave();
   }
 
-  private publish({ message, label }: Entry, topic: string, rule: ResultRule, reply: Uint8Array): PublishOutcome {
+  /** A job that was stored or imported without a time has come when it was queued. */
+  private arrivalOf({ label, queuedAt }: Entry): ArrivalTime {
+    const stamped = arrivalTimeIn(label);
+    if (stamped !== null) return stamped;
+    const { boot, sinceMs } = this.parts.times.now();
+    return { boot, sinceMs: sinceMs - Math.round(this.parts.clock.steady() - queuedAt) };
+  }
+
+  private publish(job: Entry, topic: string, rule: ResultRule, reply: Uint8Array): PublishOutcome {
     const { client } = this;
+    const { message } = job;
     if (client === null) return UNHEARD;
     const { resultQos, resultRetain } = rule;
     const correlationData = message.properties?.correlationData;
@@ -374,7 +384,7 @@ export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarg
     // Nobody waits for a result's commit, so it may be delayed and shared. Once half of MOST_HELD are unconfirmed, we
     // ask for commits at once, so that the workers do not have to stop.
     const delayMs = this.heldCount < MOST_HELD / 2 ? UNHURRIED : 0;
-    const time = ownTime({ properties: message.properties, arrived: arrivalTimeIn(label) });
+    const time = ownTime({ properties: message.properties, arrived: this.arrivalOf(job) });
     const { length } = reply;
     const outcome = client.publish(topic, reply, 0, length, resultQos, resultRetain, properties, delayMs, false, time);
     if (outcome.kind !== 'later' || outcome.reason !== 'store-full') {

@@ -2,6 +2,7 @@
 // bridge shows the time of each result.
 import { statSync } from 'node:fs';
 import { expect, onTestFinished, test } from 'vitest';
+import { withoutStamp } from '../../../src/bridge/mqtt/stamps.ts';
 import { dial } from '../../../src/library/nng/nng.ts';
 import type { Properties } from '../../../src/mqtt/property.ts';
 import { StallRig } from '../../gateway/stalls/cases.ts';
@@ -70,6 +71,17 @@ test.for([WORK, REQUESTS])('with %s, the time of an earlier gateway counts', asy
   await rig.start(confOf(rules));
   publish(rig, 'a', { userProperties: [['tidegate-time', '2024-05-06T07:08:09.010Z']] });
   expect(await results(rig, 1)).toEqual([`${Date.parse('2024-05-06T07:08:09.010Z')} A`]);
+});
+
+test('the result of a job that was stored without a time has the time at which it was queued', async () => {
+  const rig = new StallRig();
+  await rig.start(confOf(WORK));
+  const wanted = [`${rig.clock.now()} A`];
+  publish(rig, 'a');
+  const job = rig.site.gateway.broker.queues.find('nng:req:w')?.peek();
+  Object.assign(job ?? {}, { label: withoutStamp(job?.label ?? null) });
+  await rig.pass(60);
+  expect([job?.label?.[0], await results(rig, 1)]).toEqual(['[', wanted]);
 });
 
 test('the time of a job takes next to no room in the store', async () => {
