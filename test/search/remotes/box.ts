@@ -118,7 +118,7 @@ export class Box {
   }
 
   get status(): ReturnType<Gateway['bridges']['list']>[number] {
-    return this.gateway.bridges.list()[0];
+    return this.gateway.bridges.list().filter(({ type }) => type === 'mqtt')[0];
   }
 
   get isIdle(): boolean {

@@ -354,6 +354,22 @@ describe.each(MAKES)('retained values at %s', (_, make) => {
     }));
 });
 
+test('a live command that equals the copy is a job, although the remote had lost its value', () => {
+  const work = 'work = [{ local_topic = "down/#" }]';
+  const keys = `${DOWN} }\nbridges.nng.req.w { enable = true, req_url = "inproc://w", ${work}`;
+  return started(MOSQUITTO, keys, async (box) => {
+    const command = { topic: 'down/valve', payload: 'open', qos: 1, retain: true } as const;
+    box.remote.publish(command);
+    await box.run(500);
+    box.remote.retained.clear();
+    box.remote.cut();
+    await box.run(5000);
+    box.remote.publish(command);
+    await box.run(500);
+    expect(box.gateway.broker.queues?.find('nng:req:w')?.depth).toBe(2);
+  });
+});
+
 test('a topic that is first retained later is so at the box, where the flag is known to be stripped', () =>
   started(NATS, DOWN, async (box) => {
     box.remote.publish({ topic: 'down/new', payload: '1', qos: 1, retain: true });

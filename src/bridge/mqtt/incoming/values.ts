@@ -43,6 +43,7 @@ export type FetchCause = 'connect' | 'change' | 'doubt';
 interface Fetch {
   readonly cause: FetchCause;
   readonly beganMs: number;
+  isOver?: boolean;
 }
 
 /** A message's way from the remote to one local topic. */
@@ -198,6 +199,9 @@ export class RemoteValues {
     if (!isSilent || (this.asked.size > 0 && waitedMs - pending.valueMs < FETCH_MS)) return [];
     this.pending = null;
     this.hasStrippedLeft = false;
+    // The remote has sent all that it has, so a value that comes now is live, even if it equals the copy here.
+    if (waitedMs - pending.messageMs >= SILENCE_MS)
+      for (const fetch of running.values()) if (fetch.cause === 'connect') fetch.isOver = true;
     const cleared: Doubt[] = [];
     for (const [topic, memory] of this.topics) {
       const { doubt, served } = memory;
@@ -259,7 +263,9 @@ export class RemoteValues {
     const awaits = (fetch: Fetch): boolean =>
       memory?.served.some(([one, local]) => one === fetch && local === localTopic) !== true;
     const quiet = this.fetchesOf(null, topic).filter(({ cause }) => cause !== 'connect');
-    const isFetched = this.fetchesOf(filter, topic).some((fetch) => fetch.cause === 'connect' && awaits(fetch));
+    const isFetched = this.fetchesOf(filter, topic).some(
+      (one) => one.cause === 'connect' && !one.isOver && awaits(one),
+    );
     const wasSeen = (): boolean => this.pending !== null && memory?.digests.includes(digestOf(publication)) === true;
     if (isFetched) return memory?.doubt && wasSeen() ? 'known' : 'fetched';
     if (retainFlag === 'stripped' && quiet.some(({ cause }) => cause === 'doubt')) return 'known';

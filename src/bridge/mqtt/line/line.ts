@@ -56,6 +56,8 @@ export class BridgeLine implements DialEvents {
   link: RemoteConnection | null = null;
   /** Monotonic time at which the connection is to be replaced. */
   renewMs = Number.POSITIVE_INFINITY;
+  /** As at the last review(). */
+  private missesCommands = false;
   private readonly user: LineUser;
   private readonly parts: MqttParts;
   private readonly session: RemoteSession;
@@ -107,7 +109,8 @@ export class BridgeLine implements DialEvents {
     const { watch } = this;
     if (this.link === null || watch?.makesQueueGrow !== true || this.opening.isChanging) return null;
     const limit = `the remote broker allows only ${watch.receiveMaximum} messages in flight`;
-    return `the queue grows, because ${limit}; raise its Receive Maximum (max_inflight_messages in mosquitto)`;
+    const cure = this.missesCommands ? ', or give the bridge a clientid and subscribe at QoS 1' : '';
+    return `the queue grows, because ${limit}; raise its Receive Maximum (max_inflight_messages in mosquitto)${cure}`;
   }
 
   start(): void {
@@ -150,6 +153,7 @@ export class BridgeLine implements DialEvents {
   review(nowMs: number, sender: SenderCounts | null, needs: Pick<LineLoad, 'needsFive' | 'missesCommands'>): void {
     const { watch, link } = this;
     if (link === null || this.opening.isChanging) return;
+    this.missesCommands = needs.missesCommands;
     if (sender !== null) watch?.tick(nowMs, sender, link.roundTripMs);
     const limits = watch?.isTooSmall === true ? link.announced : null;
     this.step({ kind: 'load', nowMs: this.parts.clock.now(), limits, isLight: watch?.suffices === true, ...needs });
