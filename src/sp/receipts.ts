@@ -92,6 +92,7 @@ export class Receipts {
   took(bytes: number): void {
     if (this.state !== 'open') return;
     this.written += bytes;
+    this.askedMs = -1;
     if (this.pending === null) this.advance();
   }
 
@@ -105,7 +106,7 @@ export class Receipts {
   /** The position up to which messages are delivered. */
   settled(): number {
     const { trials } = this;
-    // Thousands of receipts are checked in a row, so the kernel is asked only once a millisecond.
+    // Thousands of receipts are checked in a row, so the kernel is asked only after a write, and once a millisecond.
     if (this.taken < this.written && this.clock.mono() >= this.askedMs + 1) {
       this.askedMs = this.clock.mono();
       this.advance();

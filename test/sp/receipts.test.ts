@@ -1,5 +1,6 @@
 // When a message on a pipe counts as delivered: src/sp/receipts.ts.
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
+import type { PendingOutput } from '../../src/sp/pending-output.ts';
 import { Receipts, TRIAL_MS } from '../../src/sp/receipts.ts';
 import { FakeClock } from '../harness/clock.ts';
 
@@ -41,3 +42,16 @@ test.each([
     expect([earlier.state(), tried.state()]).toEqual(['taken', state]);
   },
 );
+test('the kernel is asked once after each write, and then once a millisecond', () => {
+  const { clock, receipts, send } = pipe();
+  const bytes = vi.fn(() => 1);
+  receipts.follow({ bytes } as unknown as PendingOutput);
+  const asksFor = (step: () => unknown): number => {
+    bytes.mockClear();
+    step();
+    for (let i = 0; i < 3; i++) receipts.settled();
+    return bytes.mock.calls.length;
+  };
+  const steps = [() => send(10), () => send(10), () => {}, () => clock.advance(1)];
+  expect(steps.map(asksFor)).toEqual([1, 1, 0, 1]);
+});
