@@ -3,7 +3,7 @@
 //   1. A new peer gets nothing until it has stayed for a moment, so one that greets and hangs up takes nothing.
 //   2. A loss counts against a frame only if it was sent alone.
 //   3. A spool reaches subscribers at a limited rate, since sub0 drops what its short queue cannot hold.
-import { type Timer, within } from '../../base/clock.ts';
+import { within } from '../../base/clock.ts';
 import { Fifo } from '../../base/collections/fifo.ts';
 import { TokenBucket } from '../../base/flow/token-bucket.ts';
 import { type Log, limitLog } from '../../base/log/log.ts';
@@ -17,8 +17,13 @@ import { type BridgeParts, PROBATION_MS, type SpLink, STOCK_LIMIT_BYTES } from '
 import type { FrameBytes } from './outgoing.ts';
 import type { RetainedSender } from './retained.ts';
 
-/** Poll interval for receipts; a crash within it causes a resend. */
-const LOOK_MS = 20;
+/**
+ * Receipts are polled, at intervals as long as the oldest frame has waited so far. So a quick peer is noticed at once,
+ * and a slow one costs few polls. A crash within an interval causes a resend.
+ */
+const POLL = { leastMs: 1, maxMs: 20 } as const;
+/** Once a frame has waited this long for its receipt, a commit is the faster way to make the next ones safe. */
+const BEHIND_MS = 8;
 /** The longest that a frame which goes alone waits for others to be confirmed, and they for it: a peer may stall. */
 const ALONE_MS = 1000;
 /** Without `replay_rate`: messages a second, or as many as it takes to send the spool in this time. */
@@ -44,8 +49,8 @@ interface SentFrame {
   readonly delivery: Delivery;
   readonly bytes: number;
   readonly receipt: Receipt;
-  /** When it was sent alone; -1 if it was not. */
-  readonly aloneMs: number;
+  readonly sentMs: number;
+  readonly isAlone: boolean;
 }
 
 /** The rate limit while a spool is sent. New messages go on top of it, or it might never empty. */
@@ -77,7 +82,7 @@ export class FrameSender implements DispatchTarget {
   private provenBytes = 0;
   private replay: Replay | null = null;
   private readonly wakeUp: WakeUp;
-  private poll: Timer | null = null;
+  private readonly poll: WakeUp;
   private soon: NodeJS.Immediate | null = null;
   private finished: (() => void) | null = null;
 
@@ -89,6 +94,7 @@ export class FrameSender implements DispatchTarget {
     this.warn = limitLog(parts.log, () => parts.clock.mono(), WARN_EVERY_MS);
     this.dispatcher = new Dispatcher(queue, this, parts.clock);
     this.wakeUp = new WakeUp(parts.clock, () => this.dispatcher.pump());
+    this.poll = new WakeUp(parts.clock, () => this.look());
   }
 
   /** Whether a message sent now, past the queue, could be lost with its peer or pass one that was. */
@@ -158,7 +164,7 @@ export class FrameSender implements DispatchTarget {
     this.dispatcher.stop();
     this.queue.online = false;
     this.wakeUp.cancel();
-    this.poll?.cancel();
+    this.poll.cancel();
   }
 
   // ---- from the dispatcher
@@ -183,12 +189,13 @@ export class FrameSender implements DispatchTarget {
     this.user.sending(socket, entry);
     const receipt = together === 1 ? this.sendAlone(socket, frame, entry) : sendToAny(socket, frame, entry);
     if (receipt === null) return false;
-    const aloneMs = together === 1 ? this.parts.clock.mono() : -1;
-    if (together === 1) this.quietUntilMs = aloneMs + ALONE_MS;
+    const sentMs = this.parts.clock.mono();
+    if (together === 1) this.quietUntilMs = sentMs + ALONE_MS;
     this.clearByMs = 0;
     if (replay !== null && replay.newCount > 0) replay.newCount--;
     else replay?.bucket.take(1);
-    this.unconfirmed.push({ delivery, bytes: sizeOf(frame), receipt, aloneMs });
+    if (this.expectsReceipt(entry, sentMs)) this.queue.expectDone(entry);
+    this.unconfirmed.push({ delivery, bytes: sizeOf(frame), receipt, sentMs, isAlone: together === 1 });
     this.user.sent(entry);
     // If the connection takes the frame at the end of this turn, the store never has to write it.
     this.soon ??= setImmediate(() => {
@@ -256,6 +263,14 @@ export class FrameSender implements DispatchTarget {
 
   // ---- receipts
 
+  /** Whether a frame that is sent now will probably be confirmed at once. One of a new size goes on trial first. */
+  private expectsReceipt(entry: Entry, nowMs: number): boolean {
+    const oldest = this.unconfirmed.peek();
+    if (oldest !== undefined && (nowMs - oldest.sentMs >= BEHIND_MS || this.isUnproven(oldest.delivery.entry)))
+      return false;
+    return !this.isUnproven(entry);
+  }
+
   /** Reports the frames at the front that peers have; the others are polled. */
   private confirm(): void {
     const { unconfirmed } = this;
@@ -264,11 +279,10 @@ export class FrameSender implements DispatchTarget {
       this.delivered(first);
     }
     this.dispatcher.pump();
-    if (unconfirmed.length === 0 || this.socket === null) return;
-    this.poll ??= this.parts.clock.after(LOOK_MS, () => {
-      this.poll = null;
-      this.look();
-    });
+    const oldest = this.unconfirmed.peek();
+    if (oldest === undefined || this.socket === null) return;
+    const waitedMs = this.parts.clock.mono() - oldest.sentMs;
+    this.poll.after(Math.min(POLL.maxMs, Math.max(POLL.leastMs, waitedMs)));
   }
 
   /** Checks every receipt. */
@@ -292,18 +306,18 @@ export class FrameSender implements DispatchTarget {
     this.confirm();
   }
 
-  private delivered({ delivery, aloneMs }: SentFrame): void {
-    if (this.quietUntilMs === aloneMs + ALONE_MS) this.quietUntilMs = 0;
+  private delivered({ delivery, sentMs, isAlone }: SentFrame): void {
+    if (isAlone && this.quietUntilMs === sentMs + ALONE_MS) this.quietUntilMs = 0;
     this.provenBytes = Math.max(this.provenBytes, delivery.entry.message.payloadBytes);
     this.dispatcher.delivered(delivery);
     this.user.delivered(delivery.entry);
   }
 
   private lost(frames: readonly SentFrame[]): void {
-    const [{ delivery, bytes, aloneMs }] = frames;
+    const [{ delivery, bytes, isAlone }] = frames;
     if (this.socket === null) return;
     this.provenBytes = 0;
-    if (frames.length === 1 && aloneMs >= 0) {
+    if (frames.length === 1 && isAlone) {
       const reason = `peers close the connection on this frame of ${bytes} bytes: check their size limit`;
       this.dispatcher.failed(delivery, 'closed', reason, { certain: bytes > STOCK_LIMIT_BYTES });
       return;

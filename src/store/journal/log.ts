@@ -455,6 +455,6 @@ function separable(before: Event | null, event: Event): boolean {
 }
 
 /** Whether it has been sent to a receiver that usually acknowledges within QUICK_MS. */
-function isQuick({ slot, state, online }: Event): boolean {
-  return online && state === SENT && slot !== null && slot.misses < PATIENCE;
+function isQuick({ slot, state, underway, online }: Event): boolean {
+  return online && (state === SENT || underway) && slot !== null && slot.misses < PATIENCE;
 }
