@@ -13,9 +13,13 @@ const PUBLISHERS = 4096;
 export const LOOSE_PUBLISHERS =
   'DELETE FROM publisher WHERE id NOT IN (SELECT publisher FROM retained WHERE publisher IS NOT NULL)';
 
+/** The columns of a subscription behind its key. */
+const REPLACED = SUBSCRIPTION.columns.slice(2).map((column) => `${column} = excluded.${column}`);
+
 const PUT: Record<SessionTable, string> = {
   session: SESSION.insert,
-  subscription: SUBSCRIPTION.insert,
+  // The state of rules is in this table too. REPLACE alone would delete a row first, which rewrites more pages.
+  subscription: `${SUBSCRIPTION.insert} ON CONFLICT (session, topic_filter) DO UPDATE SET ${REPLACED.join()}`,
   inbound: 'INSERT OR REPLACE INTO inbound VALUES (?, ?)',
   will: WILL.insert,
 };
