@@ -22,6 +22,7 @@ import { isTopicName } from '../../mqtt/topic.ts';
 import { type CountParts, RuleCounts } from './counts.ts';
 import { NOBODY, type OutputParts, type ResultContent, type ResultSource, RuleOutput } from './output.ts';
 import type { RuleOutlet, RuleStore } from './rules.ts';
+import { FIRST_ROW_KEY } from './states.ts';
 
 const TABLE = `${UNSENT_TABLE}results`;
 /** Results that leave in one go. They take a few milliseconds, and then other work has its turn. */
@@ -144,7 +145,7 @@ export class ResultOutbox implements Flushable {
 
   /** The key for keep(), which is in use until release(). Keys start again when none is, so that they stay short. */
   newRow(): number {
-    if (this.rowCount++ === 0) this.nextKey = 0;
+    if (this.rowCount++ === 0) this.nextKey = FIRST_ROW_KEY;
     return this.nextKey++;
   }
 

@@ -13,6 +13,11 @@ import type { RuleOptions } from './rules.ts';
 import { succeeds } from './succession.ts';
 
 const RULE_KEY = 'rule';
+/**
+ * The store sorts keys as text. Numbers of equal length keep their order there, so the rows of devices that report one
+ * after the other share their pages, and a commit writes fewer.
+ */
+export const FIRST_ROW_KEY = 100_000;
 
 /** The table of one rule. */
 export class StateRows {
@@ -21,7 +26,7 @@ export class StateRows {
   options: RuleOptions | null;
   private readonly table: ClaimedTable;
   private stored: Map<string, string>;
-  private nextId = 0;
+  private nextId = FIRST_ROW_KEY;
 
   constructor(tables: StateTables, name: string) {
     this.name = name;
