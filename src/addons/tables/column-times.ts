@@ -24,6 +24,12 @@ const LONG_CHARACTERS = 128;
 
 type TimesByColumn = ReadonlyMap<string, number>;
 
+interface Judgement {
+  readonly outdated: readonly ParsedRow['outdated'][];
+  /** The keys whose times differ from the store after these rows. */
+  readonly latest: ReadonlyMap<string, TimesByColumn>;
+}
+
 export interface ColumnTimesParts {
   readonly writer: RowWriter;
   readonly state: StateTables;
@@ -48,14 +54,12 @@ export class ColumnTimes implements RowWriter {
       state.clear(this.table);
       return writer.write(batch);
     }
-    const { rows } = parseBatch(batch);
-    const draft = new Map<string, TimesByColumn>();
-    const outdated = rows.map((row) => this.judge(row, draft, batch.nowMs, isShared));
+    const { outdated, latest } = this.judgeAll(batch, isShared, () => true);
     const outcome = await writer.write({ ...batch, outdated });
+    const { settled, refused } = outcome;
     // Only what is in the table may outdate other rows.
-    const written = new Map<string, TimesByColumn>();
-    for (const [i, row] of rows.slice(0, outcome.settled).entries())
-      if (!outcome.refused.has(i)) this.judge(row, written, batch.nowMs, isShared);
+    const isWhole = settled === batch.rows.length && refused.size === 0;
+    const written = isWhole ? latest : this.judgeAll(batch, isShared, (i) => i < settled && !refused.has(i)).latest;
     for (const [key, times] of written) state.put(this.table, key, JSON.stringify([...times]));
     const stored = state.all.get(this.table) ?? new Map<string, string>();
     for (const key of stored.keys()) {
@@ -92,7 +96,16 @@ export class ColumnTimes implements RowWriter {
     return names.map((name) => name.toLowerCase()).filter((name) => name !== TIME && !this.key.includes(name));
   }
 
-  /** Adds the row to `latest`, which has the keys that differ from the store. Returns ParsedRow.outdated. */
+  private judgeAll(batch: RowBatch, isShared: boolean, counts: (index: number) => boolean): Judgement {
+    const latest = new Map<string, TimesByColumn>();
+    const { rows } = parseBatch(batch);
+    return {
+      latest,
+      outdated: rows.map((row, i) => this.judge(counts(i) ? row : null, latest, batch.nowMs, isShared)),
+    };
+  }
+
+  /** Adds the row to `latest`. Returns ParsedRow.outdated. */
   private judge(
     row: ParsedRow | null,
     latest: Map<string, TimesByColumn>,

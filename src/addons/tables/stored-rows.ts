@@ -6,6 +6,9 @@ import type { RowBinder } from './binder.ts';
 import type { BoundRow, BoundValue, DatabaseColumn, TableDatabase } from './database.ts';
 import { isOlder, keyOf, type TimedRow } from './newest.ts';
 
+/** The spelling of instantOf() for whole milliseconds, which is also the one that a table is given. */
+const USUAL_INSTANT = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$/;
+
 export interface ComparedRows {
   /** Those that replace a row have its serial. */
   readonly rows: readonly TimedRow[];
@@ -25,8 +28,8 @@ export async function compareWithStored(
   const names = rows.map((row) => nameOf(keyOf(row, key)));
   const keys = new Map(rows.map((row, i) => [names[i], keyOf(row, key)]));
   const found = await database.lookUp(key, [...keys.values()], [...key, time ?? key[0], keptSerial ?? key[0]]);
-  const serials = new Map(found.map((row) => [nameOf(row), row[key.length + 1]]));
-  const reached = new Map(found.map((row) => [nameOf(row), millisecondsOf(row[key.length])]));
+  const foundNames = found.map(nameOf);
+  const reached = new Map(found.map((row, i) => [foundNames[i], millisecondsOf(row[key.length])]));
   // A column with fewer decimal places may have rounded the stored time up.
   const roundingMs = time?.kind === 'time' && time.scale !== undefined ? 10 ** (3 - time.scale) / 2 : 0;
   const older = rows.filter(({ columns, values, isForced }, i) => {
@@ -35,10 +38,12 @@ export async function compareWithStored(
     reached.set(names[i], timeMs);
     return false;
   });
+  if (keptSerial === null) return { rows, older };
+  const serials = new Map(found.map((row, i) => [foundNames[i], row[key.length + 1]]));
   const widened = new Map<BoundRow['columns'], DatabaseColumn[]>();
   const withSerial = (row: TimedRow, i: number): TimedRow => {
     const serial = serials.get(names[i]) ?? null;
-    if (keptSerial === null || serial === null || row.columns.some(({ name }) => name === keptSerial.name)) return row;
+    if (serial === null || row.columns.some(({ name }) => name === keptSerial.name)) return row;
     const columns = widened.get(row.columns) ?? [...row.columns, keptSerial];
     widened.set(row.columns, columns);
     return { ...row, columns, values: [...row.values, serial] };
@@ -49,6 +54,7 @@ export async function compareWithStored(
 /** One spelling for each instant. The databases keep UTC, and may leave the zone out. */
 function instantOf(value: BoundValue): string | null {
   const text = String(value);
+  if (USUAL_INSTANT.test(text)) return text;
   const utc = /^\d+(?:\.\d+)?$/.test(text)
     ? timeInUtc(Number(text), 0)
     : (timeInUtc(`${text}Z`, 0) ?? timeInUtc(text, 0));
