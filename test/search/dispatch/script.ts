@@ -17,6 +17,8 @@ const STATUSES = [302, 400, 401, 403, 404, 408, 413, 422, 429, 500, 502, 503];
 const OPERATIONS = ['kill', 'kill', 'store', 'store', 'disable', 'disable', 'purge', 'retry', 'move'];
 /** With these the receiver asks for a later attempt, so the message stays in the queue. */
 const BUSY = [0x97, 429, 503];
+/** An event that draws one of these answers holds up its client for this long (docs/guides/webhooks.md). */
+const HELD = { codes: [429, 502, 503, 504], ms: 600_000 };
 const LIMITS: readonly WorldSettings['queue'][] = [
   ...[{}, {}, {}, {}],
   { maxCount: 12, overflow: 'block' },
@@ -160,7 +162,8 @@ class Script {
     const timesOut = fault === 'mute' || fault === 'ignores';
     const eachMs = (timesOut ? EACH_MS.timeout : EACH_MS.quick) * (world.settings.ordered ? bad : 1);
     const inARowMs = (world.settings.batchDelayMs === undefined ? undefined : EACH_IN_A_ROW_MS[fault]) ?? eachMs;
-    const boundMs = RECOVERY_MS + (bad - inARow) * eachMs + inARow * inARowMs;
+    const heldMs = world.kind === 'webhook' && fault === 'refuses' && HELD.codes.includes(code) ? HELD.ms : 0;
+    const boundMs = RECOVERY_MS + (bad - inARow) * eachMs + inARow * inARowMs + bad * heldMs;
     const check = (what: string, left: readonly number[]): void => {
       if (left.length > 0) throw new Error(`stuck: ${what} ${left} after ${boundMs} ms, with ${bad} bad`);
     };
@@ -180,7 +183,9 @@ class Script {
     const failsLate = timesOut || world.settings.batchDelayMs !== undefined;
     const undecided = [...world.marked].filter((number) => attemptsOf(number) - earlierAttempts[number] < 2);
     const left = await witness();
-    check('left', failsLate && left.some((number) => undecided.includes(number)) ? await witness() : left);
+    // A 502 counts against an event only once that is set aside, which may take a witness too.
+    const needsAnother = left.some((number) => heldMs > 0 || (failsLate && undecided.includes(number)));
+    check('left', needsAnother ? await witness() : left);
   }
 
   /** Waits until the queue holds none of the chosen messages, or for `ms`. Returns those that it still holds. */
