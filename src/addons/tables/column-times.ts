@@ -5,7 +5,8 @@
 //
 //   table  TIMES_TABLE and the name of the table
 //   key    the values of the row's key, as JSON or as its digest
-//   value  a JSON list of pairs: a column in lower case, and the time of the last row that has had it
+//   value  a JSON list of pairs: a column in lower case, and the time of the last row that has had it. The
+//          column EARLIER has the time that the row had before any of this was remembered
 import { createHash } from 'node:crypto';
 import { parseJson } from '../../base/text/json.ts';
 import type { StateTables } from '../../broker/broker.ts';
@@ -21,6 +22,7 @@ export const TIMES_TABLE = 'table-times:';
 /** Beyond this, the first key is forgotten. Its next row then counts as new. */
 const MAX_KEYS = 100_000;
 const LONG_CHARACTERS = 128;
+const EARLIER = '';
 
 type TimesByColumn = ReadonlyMap<string, number>;
 
@@ -54,12 +56,20 @@ export class ColumnTimes implements RowWriter {
       state.clear(this.table);
       return writer.write(batch);
     }
-    const { outdated, latest } = this.judgeAll(batch, isShared, () => true);
+    const { rows } = parseBatch(batch);
+    const failure = isShared ? await this.learnEarlier(batch, rows) : null;
+    if (failure !== null) return failure;
+    const judgeAll = (counts: (index: number) => boolean): Judgement => {
+      const latest = new Map<string, TimesByColumn>();
+      const outdated = rows.map((row, i) => this.judge(counts(i) ? row : null, latest, batch.nowMs, isShared));
+      return { latest, outdated };
+    };
+    const { outdated, latest } = judgeAll(() => true);
     const outcome = await writer.write({ ...batch, outdated });
     const { settled, refused } = outcome;
     // Only what is in the table may outdate other rows.
     const isWhole = settled === batch.rows.length && refused.size === 0;
-    const written = isWhole ? latest : this.judgeAll(batch, isShared, (i) => i < settled && !refused.has(i)).latest;
+    const written = isWhole ? latest : judgeAll((i) => i < settled && !refused.has(i)).latest;
     for (const [key, times] of written) state.put(this.table, key, JSON.stringify([...times]));
     const stored = state.all.get(this.table) ?? new Map<string, string>();
     for (const key of stored.keys()) {
@@ -96,13 +106,23 @@ export class ColumnTimes implements RowWriter {
     return names.map((name) => name.toLowerCase()).filter((name) => name !== TIME && !this.key.includes(name));
   }
 
-  private judgeAll(batch: RowBatch, isShared: boolean, counts: (index: number) => boolean): Judgement {
-    const latest = new Map<string, TimesByColumn>();
-    const { rows } = parseBatch(batch);
-    return {
-      latest,
-      outdated: rows.map((row, i) => this.judge(counts(i) ? row : null, latest, batch.nowMs, isShared)),
-    };
+  /**
+   * The table may have a row whose columns have no times here: it is older than the store, or there is no store. Its
+   * own time then stands for them. Returns the outcome if the database has not answered.
+   */
+  private async learnEarlier(batch: RowBatch, rows: readonly (ParsedRow | null)[]): Promise<WriteOutcome | null> {
+    const { writer, state } = this.parts;
+    const known = state.all.get(this.table);
+    const keys = rows.map((row) => row && this.keyOf(row));
+    if (keys.every((key) => key === null || known?.has(key))) return null;
+    const outcome = await writer.write({ ...batch, isLookUp: true });
+    if (outcome.storedMs === undefined) return outcome;
+    for (const [i, ms] of outcome.storedMs.entries()) {
+      const key = keys[i];
+      if (key !== null && known?.has(key) !== true && ms <= batch.nowMs)
+        state.put(this.table, key, JSON.stringify([[EARLIER, ms]]));
+    }
+    return null;
   }
 
   /** Adds the row to `latest`. Returns ParsedRow.outdated. */
@@ -119,9 +139,10 @@ export class ColumnTimes implements RowWriter {
     // The time in the table says it all.
     if (!isShared && !time.isUnset && times.size === 0) return null;
     const columns = this.valueColumns(row.names);
-    const outdated = time.isUnset ? [] : columns.filter((name) => isOlder(time.timeMs, times.get(name), nowMs));
+    const timeOf = (name: string): number | undefined => times.get(name) ?? times.get(EARLIER);
+    const outdated = time.isUnset ? [] : columns.filter((name) => isOlder(time.timeMs, timeOf(name), nowMs));
     for (const name of columns)
-      if (!outdated.includes(name)) times.set(name, time.isUnset ? (times.get(name) ?? 0) : time.timeMs);
+      if (!outdated.includes(name)) times.set(name, time.isUnset ? (timeOf(name) ?? 0) : time.timeMs);
     latest.set(key, times);
     return outdated.length === columns.length ? null : outdated;
   }

@@ -23,8 +23,7 @@ export async function compareWithStored(
   nowMs: number,
 ): Promise<ComparedRows> {
   if (time === null && keptSerial === null) return { rows, older: [] };
-  const nameOf = (values: readonly BoundValue[]): string =>
-    JSON.stringify(key.map(({ kind }, i) => (kind === 'time' ? instantOf(values[i]) : null) ?? String(values[i])));
+  const nameOf = (values: readonly BoundValue[]): string => keyName(key, values);
   const names = rows.map((row) => nameOf(keyOf(row, key)));
   const keys = new Map(rows.map((row, i) => [names[i], keyOf(row, key)]));
   const found = await database.lookUp(key, [...keys.values()], [...key, time ?? key[0], keptSerial ?? key[0]]);
@@ -49,6 +48,22 @@ export async function compareWithStored(
     return { ...row, columns, values: [...row.values, serial] };
   };
   return { rows: rows.map(withSerial), older };
+}
+
+/** For each row, the time of the stored row with its key; NaN if there is none. */
+export async function storedTimes(
+  database: TableDatabase,
+  rows: readonly (BoundRow | null)[],
+  { key, time }: RowBinder,
+): Promise<number[]> {
+  const keys = rows.flatMap((row) => (row === null ? [] : [keyOf(row, key)]));
+  const found = time === null || keys.length === 0 ? [] : await database.lookUp(key, keys, [...key, time]);
+  const times = new Map(found.map((row) => [keyName(key, row), millisecondsOf(row[key.length])]));
+  return rows.map((row) => (row && times.get(keyName(key, keyOf(row, key)))) ?? Number.NaN);
+}
+
+function keyName(key: readonly DatabaseColumn[], values: readonly BoundValue[]): string {
+  return JSON.stringify(key.map(({ kind }, i) => (kind === 'time' ? instantOf(values[i]) : null) ?? String(values[i])));
 }
 
 /** One spelling for each instant. The databases keep UTC, and may leave the zone out. */

@@ -15,7 +15,7 @@ import { knownJobIds } from './lookup.ts';
 import { type TimedRow, upsertsOf } from './newest.ts';
 import { Notices, type TableNotice } from './notices.ts';
 import { type AgeNews, Pruner, type PruningForecast, type Retention, type TrimOrder } from './pruner.ts';
-import { compareWithStored } from './stored-rows.ts';
+import { compareWithStored, storedTimes } from './stored-rows.ts';
 
 /** Parallel lists, which pass to a thread faster than objects. */
 export interface RowBatch {
@@ -26,6 +26,8 @@ export interface RowBatch {
   readonly timesMs: readonly number[];
   readonly shownMs: readonly number[];
   readonly outdated?: readonly ParsedRow['outdated'][];
+  /** Nothing is to be written. The outcome has `storedMs`. */
+  readonly isLookUp?: boolean;
   /** The wall-clock time of this attempt. */
   readonly nowMs: number;
   /** The queue has room for the rows that come while the database rests. */
@@ -44,6 +46,8 @@ export interface WriteOutcome extends AgeNews {
   readonly refused: ReadonlyMap<number, string>;
   /** The indexes of the rows that have nothing to store, or are older than the row of their key. */
   readonly skipped?: ReadonlySet<number>;
+  /** For each row of a look-up, the time that the table has for its key; NaN if it has none. */
+  readonly storedMs?: readonly number[];
   /** Why the database is unavailable; null if it is not. */
   readonly problem: string | null;
   /** How long it has asked us to wait. */
@@ -144,6 +148,7 @@ export class TableWriter implements RowWriter {
     if (this.mono() - this.describedMs > LAYOUT_LASTS_MS) this.binder = null;
     try {
       if (this.database.rests?.(batch.mayWait)) return this.outcome(progress, null);
+      if (batch.isLookUp) return { ...NOTHING_DONE, storedMs: await this.lookUp(progress) };
       // What looks like the fault of a row may come from a table that was altered or dropped, or from a repeat.
       if (!(await this.writeAtOnce(progress))) await this.writeInParts(progress);
       return this.outcome(progress, null);
@@ -174,6 +179,26 @@ export class TableWriter implements RowWriter {
     this.database.close();
   }
 
+  /** A row that the table would refuse has no time here. Its own write reports that. */
+  private async lookUp({ rows, refused }: Progress): Promise<number[]> {
+    const binder = this.binder ?? (await this.describe());
+    return storedTimes(this.database, this.bindAll(rows, binder, refused), binder).catch((error: unknown) => {
+      if (error instanceof RowError) return [];
+      throw error;
+    });
+  }
+
+  private bindAll(rows: Progress['rows'], binder: RowBinder, refused: Progress['refused']): (TimedRow | null)[] {
+    return rows.map((row, i) => {
+      try {
+        return row && binder.bind(row, this.watch);
+      } catch (error) {
+        refused.set(i, errorText(error));
+        return null;
+      }
+    });
+  }
+
   /** False if a row or the table is in the way. */
   private async writeAtOnce(progress: Progress): Promise<boolean> {
     try {
@@ -197,14 +222,7 @@ export class TableWriter implements RowWriter {
   private async writeInParts(progress: Progress): Promise<void> {
     const { open, refused } = progress;
     const binder = await this.prepare(progress);
-    const bound = open.map((row, i) => {
-      try {
-        return row && binder.bind(row, this.watch);
-      } catch (error) {
-        refused.set(i, errorText(error));
-        return null;
-      }
-    });
+    const bound = this.bindAll(open, binder, refused);
     const maxSize = binder.layout.isAtomic ? open.length : 1;
     for (let n = 0, size = maxSize; n < MAX_STATEMENTS && progress.settled < open.length; n++) {
       const part = bound.slice(progress.settled, progress.settled + size);

@@ -164,6 +164,29 @@ export function keyContract(rig: TableRig, isServer = true): void {
     expect(Date.parse(String(time))).toBeGreaterThan((t + 59) * 1000);
   });
 
+  it('goes by the time of a row that was there before its columns had times of their own', async () => {
+    const own = tableConf(
+      'earlier',
+      `${rig.db.keys()}, key = d`,
+      'd = "payload.d", a = "payload.a", time = "payload.t"',
+    );
+    const t = Math.floor(Date.now() / 1000) - 60;
+    const sendAt = (...times: number[]): Promise<unknown> =>
+      send(
+        'earlier',
+        times.map((one) => ({ d: 'x', a: one, t: one })),
+      );
+    await rig.bench.use(own);
+    await sendAt(t);
+    await rig.bench.use(`${own}
+      rules.heat { from = heat, to_table = earlier, set { d = "'x'", b = "payload", time = now } }`);
+    await rig.bench.send('heat', ['20']);
+    await sendAt(t - 20, t - 10);
+    expect(await rowsOf('earlier', 'a, b')).toEqual([[String(t), '20']]);
+    await sendAt(t + 10);
+    expect(await rowsOf('earlier', 'a')).toEqual([[String(t + 10)]]);
+  });
+
   it("uses up no value of the table's own id for an update", async () => {
     const id = `${rig.db.dialect.serial.replace('serial', 'integer GENERATED ALWAYS AS IDENTITY')} PRIMARY KEY${isServer ? '' : ' AUTOINCREMENT'}`;
     await rig.db.sql(`CREATE TABLE numbered (id ${id}, d VARCHAR(9) UNIQUE, a INTEGER)`);
