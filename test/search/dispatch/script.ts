@@ -182,8 +182,9 @@ class Script {
     // A failure comes late after a timeout, and with batches, whose first breaks are put down to the line.
     const failsLate = timesOut || world.settings.batchDelayMs !== undefined;
     const undecided = [...world.marked].filter((number) => attemptsOf(number) - earlierAttempts[number] < 2);
+    // A 502 counts against an event only once that is set aside, which takes a witness after its ten minutes.
+    if (heldMs > 0) await witness();
     const left = await witness();
-    // A 502 counts against an event only once that is set aside, which may take a witness too.
     const needsAnother = left.some((number) => heldMs > 0 || (failsLate && undecided.includes(number)));
     check('left', needsAnother ? await witness() : left);
   }
