@@ -103,3 +103,15 @@ test.for(STATUSES.flatMap((code) => [[code, 1] as const, [code, 2] as const]))(
       expect(byClient(world, taken)).toEqual(byClient(world, due));
     }),
 );
+
+test('the waits do not add up either if such events come in pairs, from the only client', () =>
+  World.with('webhook', {}, async (world) => {
+    await world.behave({ fault: 'refuses', code: 504, on: 'marked' });
+    const good: number[] = [];
+    for (let minute = 0; minute < 60; minute++) {
+      for (const isBad of [true, true]) world.publish('job/a/0', isBad);
+      good.push(world.publish('job/a/0'));
+      await world.run(MINUTE_MS);
+    }
+    expect(world.far.taken.slice(0, 35)).toEqual(good.slice(0, 35));
+  }));

@@ -57,7 +57,7 @@ export class Places {
     if (delivery.place !== 'none' && delivery.place !== 'reserved') return;
     const { queuedAt } = delivery.entry;
     const places = this.add(delivery, 'refused');
-    const hasWaited = places.deliveries[0] === delivery && queuedAt <= (this.setAsideAt.get(delivery.key ?? '') ?? -1);
+    const hasWaited = queuedAt <= (this.setAsideAt.get(delivery.key ?? '') ?? -1);
     places.lapsesMs = this.clock.mono() + KEPT_MS - (hasWaited ? this.clock.steady() - queuedAt : 0);
   }
 

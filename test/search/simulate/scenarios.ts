@@ -11,7 +11,7 @@ export interface Trial extends Scenario {
 const ALWAYS: Partial<Figures> = { innocent: 0, stuck: 0, lost: 0, memoryMb: 24 };
 const CODES = {
   mqtt: { busy: [0x97], failed: [0x80, 0x83], rejected: [0x87, 0x90, 0x99] },
-  webhook: { busy: [429, 503], failed: [500, 502, 504], rejected: [400, 403, 422] },
+  webhook: { busy: [429, 502, 503, 504], failed: [500, 501], rejected: [400, 403, 422] },
 } as const;
 const BACKLOG_BYTES = 200e6;
 const MINUTE = 60_000;
