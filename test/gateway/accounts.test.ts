@@ -47,6 +47,14 @@ async function ctl(words: readonly string[], input = ''): Promise<{ code: number
 }
 
 describe('REST of MQTT users', () => {
+  it('changes nothing of a user if a part is refused', async () => {
+    const path = '/mqtt/users/half';
+    await call('PUT', path, { password: 'first' });
+    const { status } = await call('PUT', path, { disabled: true, roles: ['missing'] });
+    expect([status >= 400, await login(stage.port, { username: 'half', password: 'first' })]).toEqual([true, 'in']);
+    await call('DELETE', path);
+  });
+
   it('adds, shows, changes, disables and removes a user', async () => {
     const { port } = stage;
     const path = '/mqtt/users/ann%2F1';

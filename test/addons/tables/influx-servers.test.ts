@@ -83,6 +83,7 @@ describe.skipIf(!hasInflux)('a table (needs influxd)', () => {
       { f1: 1, other_fields: null },
       { f1: -1, other_fields: '{"more":5}' },
     ]);
+    expect(bench.logged('TAB-FIELDS', 'many')).toHaveLength(1);
   });
 
   it.each(['', ', time = now'])('gives each reading of a burst its own point, in order%s', async (time) => {

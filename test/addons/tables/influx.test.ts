@@ -138,6 +138,8 @@ it('repeats a point with the same time after a lost answer, even if the clock is
   await until(() => bench.total('failures', table) > 0);
   bench.clock.aheadMs = 3_600_000;
   await bench.send(table, readings(1, 2));
+  const failures = bench.total('failures', table);
+  await until(() => bench.total('failures', table) > failures + 1);
   server.fault = null;
   await bench.drained(table);
   expect(server.numbers).toEqual([0, 1]);

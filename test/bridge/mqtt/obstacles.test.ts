@@ -231,6 +231,12 @@ describe('a 3.1.1 bridge at max_recv_queue_len', () => {
   });
 });
 
+test.each([true, false])('QoS 2 passes without a commit only in a clean session (clean: %s)', async (cleanStart) => {
+  const { b } = await open({ cleanStart });
+  const [{ receiver }] = b.broker.subscriptions;
+  expect([receiver.passes?.(1), receiver.passes?.(2)]).toEqual([true, cleanStart]);
+});
+
 describe('an incoming message that cannot be published', () => {
   test('waits with those behind it while the store is full, and the connection goes on working', async () => {
     const { b, call } = await open();
@@ -246,6 +252,19 @@ describe('an incoming message that cannot be published', () => {
     await b.run(300);
     expect(call.drain().packets).toMatchObject([{ type: PUBACK }, { type: PUBREC }]);
     expect(b.broker.seen()).toEqual(['down/a m1', 'down/a m2']);
+  });
+
+  test.each([
+    [true, 1],
+    [false, 0],
+  ])('is counted if its connection ends and no session keeps it (clean: %s)', async (cleanStart, dropped) => {
+    const { b, call } = await open({ cleanStart });
+    b.clients[0].publish = () => deferred('store-full');
+    call.message('down/a', 'm', 1, 1);
+    await b.run(100);
+    call.drop();
+    await b.run(100);
+    expect(b.dropped('refused', 'subscription.0')).toBe(dropped);
   });
 
   test('for good is refused with a code that an acknowledgement may have, and the next one is taken', async () => {

@@ -181,6 +181,14 @@ describe('load changes only the speed', () => {
 describe('a default never costs the connection', () => {
   test.each(seeds(rounds(8, 200)))('story %i', async (seed) => expect(await judgePicky(seed)).toBeNull());
 
+  test('a break of the line costs one login, with the id of the bridge', () =>
+    started(MOSQUITTO, `${UP}, ${DOWN}`, async (box) => {
+      box.remote.logins.length = 0;
+      box.remote.cut();
+      await box.run(5000);
+      expect(box.remote.logins.map(({ clientId }) => clientId)).toEqual(['box']);
+    }));
+
   test('a restart begins with the form that has worked', () =>
     started({ ...RABBITMQ, keptSession: 0x87 }, `${UP}, ${DOWN}`, async (box) => {
       expect(box.log.filter(({ id }) => id === 'MQB-FALLBACK')).toMatchObject([
