@@ -10,6 +10,7 @@ import { parseJson } from '../../base/text/json.ts';
 import type { StateTables } from '../../broker/broker.ts';
 import { SPREAD } from '../../formats/row.ts';
 import type { FillingRule } from '../rules/rules.ts';
+import { escapeName } from './line-protocol.ts';
 
 export const FIELDS_TABLE = 'table-fields:';
 
@@ -29,6 +30,12 @@ export interface KnownField {
   readonly name: string;
   readonly type: FieldType;
   readonly column: string;
+  /** The text before its value in a line. */
+  readonly prefix: string;
+}
+
+function knownField(name: string, type: FieldType, column: string): KnownField {
+  return { name, type, column, prefix: `${escapeName(name)}=` };
 }
 
 export class FieldTypes {
@@ -64,7 +71,8 @@ export class FieldTypes {
     for (const [name, text] of [...(memory.state.all.get(this.table) ?? [])]) {
       const row = parseJson(text);
       const [type, column, digest] = Array.isArray(row) ? row : [];
-      if (TYPES.includes(type) && digest === this.digestOf(column)) this.fields.set(name, { name, type, column });
+      if (TYPES.includes(type) && digest === this.digestOf(column))
+        this.fields.set(name, knownField(name, type, column));
       else memory.state.delete(this.table, name);
     }
   }
@@ -83,7 +91,7 @@ export class FieldTypes {
     const sort = typeof value === 'string' ? 'text' : typeof value === 'boolean' ? 'boolean' : 'number';
     for (let name = column; ; name += `_${sort}`) {
       if (name !== column && taken.includes(name)) continue;
-      const field = this.fields.get(name) ?? this.remember({ name, type: FIRST_TYPES[sort], column });
+      const field = this.fields.get(name) ?? this.remember(knownField(name, FIRST_TYPES[sort], column));
       if (fits(value, field.type) && !this.contested.has(name)) return field;
     }
   }

@@ -98,7 +98,7 @@ export class InfluxWriter implements RowWriter {
     types.beginBatch();
     for (;;) {
       const { lines, indexes, skipped } = this.encode(batch, refused);
-      const result = lines.length === 0 ? null : await this.post(`${lines.join('\n')}\n`);
+      const result = lines.length === 0 ? null : await this.post([...lines, ''].join('\n'));
       if (result !== null && !isAccepted(result)) {
         for (const [i, jobId] of mayHaveWritten(result) ? batch.jobIds.entries() : [])
           if (jobId && !sentMs.has(jobId)) remember(sentMs, jobId, batch.timesMs[i], 2 * BATCH_POINTS);

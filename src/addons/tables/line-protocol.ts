@@ -26,12 +26,13 @@ const HARMLESS_BACKSLASH = '\uff3c';
 /** A member of a row: where it is, and the text before its value. */
 type Member = readonly [index: number, prefix: string];
 
-/** What follows from the names of a row's members. */
+/** What follows from the names of the members that the rule has written. Those of "*" are all fields. */
 interface LineShape {
   readonly names: readonly string[];
   /** In the order of their names, which spares the server sorting them. */
   readonly tags: readonly Member[];
-  readonly fields: readonly Member[];
+  /** By index, whether a member is a tag or the time. */
+  readonly isNoField: readonly boolean[];
   /** -1 if the row has no time of its own. */
   readonly time: number;
   /** The index of TOPIC_TAG, or -1. */
@@ -44,7 +45,7 @@ export class LineEncoder {
   private readonly types: FieldTypes;
   private readonly notices: Notices;
   private readonly spreader: FieldSpreader;
-  private shape: LineShape = { names: [], tags: [], fields: [], time: -1, topic: -1 };
+  private shape: LineShape = { names: [], tags: [], isNoField: [], time: -1, topic: -1 };
 
   constructor(measurement: string, tags: readonly string[], types: FieldTypes, notices: Notices) {
     this.measurement = measurement.replace(/[, ]/g, '\\$&');
@@ -58,19 +59,20 @@ export class LineEncoder {
   lineOf(given: ParsedRow): string | null {
     const row = this.spreader.spread(given);
     const { names, values } = row;
-    const shape = this.shapeOf(names);
+    const shape = this.shapeOf(given.names);
     const time = nanosecondsOf(row, shape.time);
     const fields: string[] = [];
-    for (const [i, prefix] of shape.fields) {
+    for (let i = 0; i < names.length; i++) {
+      if (i < shape.names.length && shape.isNoField[i]) continue;
       // Version 3 takes no field with the name of a tag.
       const value = names[i] === 'topic' && values[i] === values[shape.topic] ? null : this.valueOf(row, i);
       if (value === null) continue;
       const column = names[i];
-      const { name, type } = this.types.fieldFor(column, value, names);
+      const { name, type, prefix } = this.types.fieldFor(column, value, names);
       if (name !== column) this.notices.once('TAB-BESIDE', { column, field: name });
       if (type === 'float' && typeof value === 'bigint' && !isDouble(value))
         this.notices.once('TAB-ROUNDED', { column });
-      fields.push((name === column ? prefix : `${escapeName(name)}=`) + literalOf(value, type));
+      fields.push(prefix + literalOf(value, type));
     }
     if (fields.length === 0) return null;
     let series = this.measurement;
@@ -79,7 +81,8 @@ export class LineEncoder {
       const text = value === null ? '' : plainText(value);
       if (text !== '') series += prefix + escapeName(text);
     }
-    return `${series} ${fields.join(',')} ${time}`;
+    // Unlike a template, this makes one flat text, whose pieces need not live until the batch is answered.
+    return [series, fields.join(','), time].join(' ');
   }
 
   /** null if the point has no such field. */
@@ -105,9 +108,7 @@ export class LineEncoder {
       tags: [...own, ...(topic < 0 ? [] : ['topic'])]
         .sort()
         .map((tag) => [own.includes(tag) ? names.indexOf(tag) : topic, `,${escapeName(tag)}=`]),
-      fields: names.flatMap((name, i): Member[] =>
-        i === time || i === topic || tags.includes(name) ? [] : [[i, `${escapeName(name)}=`]],
-      ),
+      isNoField: names.map((name, i) => i === time || i === topic || tags.includes(name)),
       time,
       topic,
     };
@@ -137,7 +138,7 @@ function onOneLine(text: string): string {
 }
 
 /** For tags and the names of fields. The servers disagree about a backslash before a separator, so none is sent. */
-function escapeName(text: string): string {
+export function escapeName(text: string): string {
   if (!/[\\, =\r\n]/.test(text)) return text;
   return onOneLine(text)
     .replace(/\\(?=[, =]|$)/g, HARMLESS_BACKSLASH)

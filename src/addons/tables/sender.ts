@@ -225,15 +225,12 @@ export class TableSender extends SinkSender {
 
   private rowsOf(batch: readonly Delivery[]): RowBatch {
     const { queue, times, clock } = this.parts;
-    const stamps = batch.map(({ entry }) => times.read(entry.label));
     return {
       rows: batch.map(({ entry: { message } }) => {
         const { buffer, byteOffset } = message.buffer;
         return Buffer.from(buffer, byteOffset + message.payloadStart, message.payloadBytes).toString();
       }),
-      jobIds: stamps.map(({ jobId }) => jobId),
-      timesMs: stamps.map(({ timeMs }) => timeMs),
-      shownMs: stamps.map(({ shownMs }) => shownMs),
+      ...times.read(batch.map(({ entry }) => entry.label)),
       nowMs: clock.now(),
       mayWait: this.state !== 'draining' && queue.roomBytes > queue.depthBytes,
     };

@@ -9,14 +9,16 @@ import { timeIn } from '../../mqtt/time-property.ts';
 
 const RADIX = 36;
 const SHOWN_FIELD = 4;
+const TIME_FIELDS = [0, 1, SHOWN_FIELD];
 /** A job id is the name of a stream, and a serial. */
 const STREAM_CHARACTERS = 16;
 
-interface RowStamp {
-  readonly jobId: string | null;
-  readonly timeMs: number;
+/** Parallel lists. */
+interface RowStamps {
+  readonly jobIds: (string | null)[];
+  readonly timesMs: number[];
   /** NaN if the row was queued by 1.3.0, or for another receiver. */
-  readonly shownMs: number;
+  readonly shownMs: number[];
 }
 
 /** The number of a row within its stream; 0 if it has no job id. */
@@ -52,11 +54,23 @@ export class RowTimes {
     return stampOf(arrived, this.stamper.nextSerial(0) + this.last.shown);
   }
 
-  read(label: string | null): RowStamp {
-    const fields = fieldsOf(label);
-    const shownMs = Number.parseInt(fields[SHOWN_FIELD], RADIX);
-    const timeMs = this.times.wallMs(timeOfFields(fields)) ?? this.uncorrectedMs(shownMs);
-    return { jobId: jobIdOfFields(fields) || null, timeMs, shownMs };
+  read(labels: readonly (string | null)[]): RowStamps {
+    const stamps: RowStamps = { jobIds: [], timesMs: [], shownMs: [] };
+    let before: readonly string[] = [];
+    let [timeMs, shownMs] = [0, 0];
+    for (const label of labels) {
+      const fields = fieldsOf(label);
+      // The rows of a burst share their time.
+      if (TIME_FIELDS.some((i) => fields[i] !== before[i])) {
+        shownMs = Number.parseInt(fields[SHOWN_FIELD], RADIX);
+        timeMs = this.times.wallMs(timeOfFields(fields)) ?? this.uncorrectedMs(shownMs);
+      }
+      before = fields;
+      stamps.jobIds.push(jobIdOfFields(fields) || null);
+      stamps.timesMs.push(timeMs);
+      stamps.shownMs.push(shownMs);
+    }
+    return stamps;
   }
 
   private uncorrectedMs(shownMs: number): number {
