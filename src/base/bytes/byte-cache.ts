@@ -19,6 +19,8 @@ export interface ByteKeyed {
 
 export class ByteCache<Entry extends ByteKeyed> {
   readonly entries: (Entry | null)[];
+  /** Of the entries' keys. With thousands of keys, each entry that a search reads would miss the processor's cache. */
+  private readonly hashes: Int32Array;
   private readonly sets: number;
   private readonly ways: number;
   /** The way of each set that is replaced next. */
@@ -30,6 +32,7 @@ export class ByteCache<Entry extends ByteKeyed> {
   /** @param sets a power of two. @param ways entries in each set */
   constructor(sets: number, ways: number) {
     this.entries = new Array(sets * ways).fill(null);
+    this.hashes = new Int32Array(sets * ways);
     this.sets = sets;
     this.ways = ways;
     this.nextWays = new Uint8Array(sets);
@@ -39,11 +42,12 @@ export class ByteCache<Entry extends ByteKeyed> {
   find(buffer: Uint8Array, start: number, end: number, scope?: unknown): Entry | null {
     const bytes = end - start;
     if (bytes > MAX_KEY_BYTES) return null;
-    const first = this.setOf(buffer, start, end) * this.ways;
+    const hash = this.hashOf(buffer, start, end);
+    const first = this.setOf(hash) * this.ways;
     for (let i = first; i < first + this.ways; i++) {
+      if (this.hashes[i] !== hash) continue;
       const entry = this.entries[i];
-      if (entry === null) return null;
-      if (entry.bytes !== bytes || !this.isAt(entry, buffer, start)) continue;
+      if (entry?.bytes !== bytes || !this.isAt(entry, buffer, start)) continue;
       if (scope === undefined || entry.scope === scope) return entry;
     }
     return null;
@@ -51,16 +55,18 @@ export class ByteCache<Entry extends ByteKeyed> {
 
   /** Whether an entry with the key buffer[start, end) would evict none. */
   hasRoom(buffer: Uint8Array, start: number, end: number): boolean {
-    return this.entries[(this.setOf(buffer, start, end) + 1) * this.ways - 1] === null;
+    return this.entries[(this.setOf(this.hashOf(buffer, start, end)) + 1) * this.ways - 1] === null;
   }
 
   /** Adds an entry that find() missed, and returns the one that it evicts. */
   insert(entry: Entry, key: Uint8Array): Entry | null {
-    const set = this.setOf(key, 0, key.length);
+    const hash = this.hashOf(key, 0, key.length);
+    const set = this.setOf(hash);
     const way = this.nextWays[set];
     this.nextWays[set] = (way + 1) % this.ways;
     const evicted = this.entries[set * this.ways + way];
     this.entries[set * this.ways + way] = entry;
+    this.hashes[set * this.ways + way] = hash;
     return evicted;
   }
 
@@ -77,9 +83,13 @@ export class ByteCache<Entry extends ByteKeyed> {
   }
 
   /** Seeded FNV-1a, with the upper half folded in. */
-  private setOf(buffer: Uint8Array, start: number, end: number): number {
+  private hashOf(buffer: Uint8Array, start: number, end: number): number {
     let hash = this.seed;
     for (let i = start; i < end; i++) hash = Math.imul(hash ^ buffer[i], 0x0100_0193);
-    return (hash ^ (hash >>> 15)) & (this.sets - 1);
+    return hash ^ (hash >>> 15);
+  }
+
+  private setOf(hash: number): number {
+    return hash & (this.sets - 1);
   }
 }
