@@ -91,17 +91,11 @@ async function compare(name: string, count: number, load: (site: Site) => Promis
 
 async function longestPingMs(site: Site): Promise<number> {
   await site.flatOut(TOPICS / DEVICES, TOPICS, change);
-  await pause(TICK_SECONDS * 1000 - ((Date.now() + 100) % (TICK_SECONDS * 1000)));
-  const [[device], before] = [site.fleet, site.results];
-  const endMs = performance.now() + TICK_SECONDS * 1000;
-  device.onPacket = null;
-  let longestMs = 0;
-  for (; site.results - before < GROUPS && performance.now() < endMs; await pause(5)) {
-    const askedMs = performance.now();
-    await device.ping();
-    longestMs = Math.max(longestMs, performance.now() - askedMs);
-  }
-  return Math.round(longestMs);
+  return site.longestPingMs(async () => {
+    await pause(TICK_SECONDS * 1000 - ((Date.now() + 100) % (TICK_SECONDS * 1000)));
+    const [before, endMs] = [site.results, performance.now() + TICK_SECONDS * 1000];
+    while (site.results - before < GROUPS && performance.now() < endMs) await pause(10);
+  });
 }
 
 /** GB a day, while each machine changes a value every ten seconds. */

@@ -2,6 +2,8 @@
 // wear. The gateway has a store; mosquitto and windows-script.py do the same job in memory. Linux only.
 //   npx tsx test/bench/windows.ts [--only flat,closing,wear] [--rounds N] [--node=ARGS] [--before BUILT_TREE]
 // --before adds the wear of `throttle` in another build.
+import { fork } from 'node:child_process';
+import { once } from 'node:events';
 import path from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
@@ -109,6 +111,15 @@ export class Site {
     while (this.pongs === pongs) await pause(5);
   }
 
+  /** The longest that the broker takes to answer a ping while `work` runs. */
+  async longestPingMs(work: () => Promise<void>): Promise<number> {
+    const pinger = fork(path.join(import.meta.dirname, 'pinger.ts'), [String(this.programs[0].port)]);
+    await once(pinger, 'message');
+    await work();
+    pinger.send('stop');
+    return Math.round((await once(pinger, 'message'))[0]);
+  }
+
   private async start(): Promise<void> {
     for (const program of this.programs) await program.start();
     const { port } = this.programs[0];
@@ -159,18 +170,15 @@ async function closingLine(way: WindowWay): Promise<string> {
     await pause(leftMs() + 500);
     [site.results, site.counted] = [0, 0];
     await site.flatOut(MANY_SERIES / DEVICES, MANY_SERIES);
-    await pause(leftMs() - 100);
-    const [beganMs, [device]] = [performance.now(), site.fleet];
-    device.onPacket = null;
-    let longestMs = 0;
-    for (; site.counted < MANY_SERIES && performance.now() - beganMs < 60_000; await pause(10)) {
-      const askedMs = performance.now();
-      await device.ping();
-      longestMs = Math.max(longestMs, performance.now() - askedMs);
-    }
+    let beganMs = 0;
+    const longestMs = await site.longestPingMs(async () => {
+      await pause(leftMs());
+      beganMs = performance.now();
+      while (site.counted < MANY_SERIES && performance.now() - beganMs < 60_000) await pause(10);
+    });
     const moreMb = site.sum((one) => one.rssMb('VmHWM')) - beforeMb;
     const seconds = ((performance.now() - beganMs) / 1000).toFixed(1);
-    return `| ${way.text} | ${site.results} | ${seconds} s | ${Math.round(moreMb)} MB | ${Math.round(longestMs)} ms |`;
+    return `| ${way.text} | ${site.results} | ${seconds} s | ${Math.round(moreMb)} MB | ${longestMs} ms |`;
   });
 }
 
@@ -223,7 +231,7 @@ export async function windowLines(
   const lines = only.includes('flat') ? [...(await flatLines(ways, rounds)), ''] : [];
   if (only.includes('closing')) {
     lines.push(
-      `| ${MANY_SERIES} series close together | results | take | more memory; the goal is 50 MB | longest ping; 100 ms |`,
+      `| ${MANY_SERIES} series close together | results | take | more memory; the goal is 50 MB | longest ping; 25 ms |`,
     );
     lines.push('|---|--:|--:|--:|--:|');
     for (const way of ways) lines.push(await closingLine(way));
