@@ -71,6 +71,10 @@ class TopicMemory {
   sharedIn = 0;
   /** The bridge has given the remote a value, so the first to come in a quiet fetch is the answer. */
   wasSent = false;
+  /** The bridge has cleared it at the remote during a fetch, whose answer is then out of date. */
+  isCleared = false;
+  /** When its latest message with RETAIN came. */
+  takenMs = Number.NEGATIVE_INFINITY;
   /** A fetch brings one value for each local topic, and these have had theirs. */
   served: (readonly [Fetch, localTopic: string])[] = [];
   /** Of the last value that subscribers have had, and of the messages since that may have lost RETAIN. */
@@ -95,12 +99,18 @@ export class RemoteValues {
    * The filters that await their SUBACK; with the cause if their fetch begins only then, behind the session's messages.
    */
   private readonly asked = new Map<string, FetchCause | null>();
+  /** Messages have come ahead of a SUBACK, and no value yet. More of them may follow it, ahead of the values. */
+  private isBusy = false;
   private link: Pick<RemoteConnection, 'terms' | 'confirmed' | 'roundTripMs'> | null = null;
   /** Serial numbers. */
   private connection = 0;
   private session = 1;
   /** Until a topic has a value, a remote that may keep the flag is never asked again. */
   private hasAnyValue = false;
+  /** That of the latest connection. */
+  private retainFlag: Terms['retainFlag'] = 'exact';
+  /** The session may still hold messages from which the subscriptions of an older version have stripped RETAIN. */
+  hasStrippedLeft = false;
   /** Whether the connection resumes an implied session, and whether all its rules then fetch their values. */
   private resumption: { readonly fetches: boolean } | null = null;
   /** While a fetch is not complete: when its last value came, and when any message did. */
@@ -115,6 +125,11 @@ export class RemoteValues {
     return this.link !== null && this.pending === null;
   }
 
+  /** Whether a change of version will fetch all values, or has just asked for them. */
+  get isChangeNear(): boolean {
+    return this.hasStrippedLeft || (this.link?.terms.drain ?? null) !== null;
+  }
+
   /** Whether answers to a doubt may be on their way. On another connection they would pass for new messages. */
   get isAsking(): boolean {
     return this.pending !== null && [...this.running.values()].some(({ cause }) => cause === 'doubt');
@@ -124,6 +139,8 @@ export class RemoteValues {
   attach(link: RemoteConnection, filters: Iterable<string>, options: MqttBridgeOptions): void {
     const { isResumed, isContinued } = link.terms;
     const fetches = options.subscription.every(({ stored, retainHandling }) => stored === true && retainHandling === 0);
+    this.hasStrippedLeft = isResumed && (this.hasStrippedLeft || this.retainFlag !== 'exact');
+    this.retainFlag = link.terms.retainFlag;
     this.link = link;
     this.connection++;
     if (!isResumed) this.session++;
@@ -148,6 +165,7 @@ export class RemoteValues {
     this.known.add(topicFilter);
     if (isShared(topicFilter) || retainHandling === 2 || (retainHandling === 1 && !isNew)) return;
     const waits = cause !== 'doubt' && this.link?.terms.isResumed === true;
+    if (this.asked.size === 0) this.isBusy = false;
     this.asked.set(topicFilter, waits ? cause : null);
     this.expectValues();
     if (!waits) this.running.set(topicFilter, { cause, beganMs: this.clock.mono() });
@@ -179,9 +197,12 @@ export class RemoteValues {
     // A remote may never answer a SUBSCRIBE.
     if (!isSilent || (this.asked.size > 0 && waitedMs - pending.valueMs < FETCH_MS)) return [];
     this.pending = null;
+    this.hasStrippedLeft = false;
     const cleared: Doubt[] = [];
     for (const [topic, memory] of this.topics) {
       const { doubt, served } = memory;
+      memory.wasSent &&= !memory.isCleared;
+      memory.isCleared = false;
       const answers = doubt === null ? [] : this.fetchesOf(null, topic).filter(({ beganMs }) => beganMs >= doubt.atMs);
       if (doubt === null || answers.length === 0) continue;
       memory.doubt = null;
@@ -197,6 +218,7 @@ export class RemoteValues {
     const { resumption, connection, link } = this;
     const { topic, dup, retain, payloadStart, payloadEnd } = publication;
     if (this.pending !== null) this.pending.messageMs = this.clock.mono();
+    this.isBusy ||= this.asked.size > 0;
     if (resumption === null || link === null) return 'new';
     const isValue = retain || (link.terms.retainFlag !== 'exact' && this.hasValue(topic));
     const memory = isValue ? this.of(topic) : this.topics.get(topic);
@@ -244,7 +266,10 @@ export class RemoteValues {
     // If the value was cleared just before a change, the copy is out of date, and no answer will come.
     const isStale = memory?.doubt?.isEmpty === true && quiet.some(({ cause }) => cause === 'change');
     const isSame = !isStale && isHeld(publication, held);
-    if (quiet.some(awaits) && (memory?.wasSent === true || wasSeen() || isSame)) return 'known';
+    const isOwn = this.pending !== null && memory?.wasSent === true;
+    // An answer may be late on a slow line, but not so far behind another message of its topic.
+    const isDue = (fetch: Fetch): boolean => this.pending !== null || (memory?.takenMs ?? 0) < fetch.beganMs;
+    if (quiet.some((fetch) => awaits(fetch) && isDue(fetch)) && (isOwn || wasSeen() || isSame)) return 'known';
     return retainFlag === 'exact' && (route.fetchesNothing || !awaits(this.latest)) ? 'new' : 'old';
   }
 
@@ -258,24 +283,36 @@ export class RemoteValues {
     else memory.digests = [digestOf(publication)];
     memory.wasSent &&= !isEmpty(publication);
     memory.hasValue = this.hasAnyValue = true;
-    if (kind === 'new') return;
+    memory.takenMs = this.clock.mono();
+    this.isBusy &&= kind !== 'known' || this.asked.size > 0;
     if (answered.length > 0 && held !== null) memory.sharedIn = this.session;
-    const others = memory.served.filter(([fetch, local]) =>
-      fetch === this.latest ? local !== localTopic : running.includes(fetch),
+    if (answered.length > 0 && this.pending !== null) this.pending.valueMs = this.clock.mono();
+    if (kind !== 'new') answered.push(this.latest);
+    // No answer follows a message that was published after the SUBSCRIBE.
+    if (!this.isBusy) answered.push(...running.filter(({ cause }) => cause !== 'connect'));
+    const kept = memory.served.filter(
+      ([fetch, local]) =>
+        (fetch === this.latest || running.includes(fetch)) && !(local === localTopic && answered.includes(fetch)),
     );
-    memory.served = [...others, ...[this.latest, ...answered].map((fetch) => [fetch, localTopic] as const)];
-    if (this.pending !== null && answered.length > 0) this.pending.valueMs = this.clock.mono();
+    memory.served = [...kept, ...[...new Set(answered)].map((fetch) => [fetch, localTopic] as const)];
   }
 
   /** The bridge has sent a message with RETAIN on a topic that it reads. */
   sent(topic: string, clears: boolean): void {
-    this.of(topic).wasSent = !clears;
+    const memory = this.of(topic);
+    memory.isCleared = clears && this.pending !== null;
+    if (!memory.isCleared) memory.wasSent = !clears;
     this.hasAnyValue = true;
+  }
+
+  /** Whether the bridge has cleared a topic since it has asked for its value. */
+  isCleared(topic: string): boolean {
+    return this.topics.get(topic)?.isCleared === true;
   }
 
   /** Subscribers have got a message that may have lost RETAIN. A fetch for another topic's sake may bring it again. */
   seen(publication: Publication): void {
-    if (!this.hasAnyValue) return;
+    if (!this.hasAnyValue && !this.isChangeNear) return;
     const { digests } = this.of(publication.topic);
     // It may have cleared the value. If not, the answer equals the retained copy.
     if (isEmpty(publication)) digests.length = 0;
