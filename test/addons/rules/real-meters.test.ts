@@ -243,3 +243,13 @@ test.each([[[]], [[{ name: 'first', from: ['raw/#'], to: 'in/{1}' }]]])(
     ]);
   },
 );
+
+test('nested loops in the result of a window do not count against the items of a message', async () => {
+  const rig = await rigWith({
+    each: 'payload',
+    value: 'size(item)',
+    set: [['n', '[1].map(a, [2].map(b, max))[0][0]']],
+  });
+  rig.publish('in/a', [upTo(5000)]);
+  expect(sentAfter(rig, MINUTE)).toEqual([{ n: 5000 }]);
+});

@@ -2,11 +2,12 @@
 import { describe, expect, test } from 'vitest';
 import type { MqttBridgeOptions } from '../../../src/bridge/mqtt/options.ts';
 import { encodePublish } from '../../../src/mqtt/codec/publish.ts';
-import type { Hold } from '../../../src/mqtt/message.ts';
+import { type Hold, Publication } from '../../../src/mqtt/message.ts';
 import { deferred } from '../../../src/mqtt/outcome.ts';
 import type { Qos } from '../../../src/mqtt/packet.ts';
 import { PUBACK, PUBCOMP, PUBREC, PUBREL } from '../../../src/mqtt/packet-type.ts';
 import { MqttBench, mqttForward, mqttOptions, mqttSubscription, type RemoteCall } from '../../harness/mqtt-remote.ts';
+import { CLIENT } from '../../harness/stub-broker.ts';
 
 async function open(options: Partial<MqttBridgeOptions> = {}) {
   const rules = { forwards: [mqttForward('up/#')], subscription: [mqttSubscription('down/#')] };
@@ -234,7 +235,8 @@ describe('a 3.1.1 bridge at max_recv_queue_len', () => {
 test.each([true, false])('QoS 2 passes without a commit only in a clean session (clean: %s)', async (cleanStart) => {
   const { b } = await open({ cleanStart });
   const [{ receiver }] = b.broker.subscriptions;
-  expect([receiver.passes?.(1), receiver.passes?.(2)]).toEqual([true, cleanStart]);
+  const passes = (qos: Qos): unknown => receiver.passes?.(qos, new Publication(CLIENT));
+  expect([passes(1), passes(2)]).toEqual([true, cleanStart]);
 });
 
 describe('an incoming message that cannot be published', () => {
