@@ -49,7 +49,7 @@ export interface LocalSide {
   receive(publication: Publication, identifiers: readonly number[] | null, takers: Takers | null): number | Deferred;
   /** The hold on the acknowledgement of the message just received. */
   readonly hold: Hold | null;
-  readonly values: Pick<RemoteValues, 'judge'>;
+  readonly values: Pick<RemoteValues, 'judge' | 'heard'>;
   /** Counts a message that is given up without being published. */
   skip(topic: string, reason: DropReason, bytes: number): void;
 }
@@ -155,6 +155,7 @@ export class RemoteReceiver {
    * @param awaited publishers wait for room in this bridge's queue
    */
   tick(nowMs: number, awaited: boolean): void {
+    if (this.paused || this.postponed.length > 0) this.inbound.values.heard();
     const needed = awaited || this.postponed.length > 0;
     if (!needed) this.overdrawn = false;
     if (!needed || !this.paused) this.stalledMs = -1;

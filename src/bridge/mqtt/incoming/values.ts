@@ -43,6 +43,7 @@ export type FetchCause = 'connect' | 'change' | 'doubt';
 interface Fetch {
   readonly cause: FetchCause;
   readonly beganMs: number;
+  /** The remote has fallen silent since. */
   isOver?: boolean;
 }
 
@@ -103,6 +104,7 @@ export class RemoteValues {
   /** Messages have come ahead of a SUBACK, and no value yet. More of them may follow it, ahead of the values. */
   private isBusy = false;
   private link: Pick<RemoteConnection, 'terms' | 'confirmed' | 'roundTripMs'> | null = null;
+  private tickedMs = Number.POSITIVE_INFINITY;
   /** Serial numbers. */
   private connection = 0;
   private session = 1;
@@ -192,6 +194,9 @@ export class RemoteValues {
   tick(nowMs: number): Doubt[] {
     const { pending, link, running } = this;
     for (const [filter, { beganMs }] of running) if (nowMs - beganMs > FETCH_MS) running.delete(filter);
+    // After a stall of this process, messages may be waiting unread.
+    if (nowMs - this.tickedMs >= SILENCE_MS / 2) this.heard();
+    this.tickedMs = nowMs;
     if (pending === null) return [];
     const waitedMs = nowMs - (link?.roundTripMs ?? 0);
     const isSilent = waitedMs - pending.messageMs >= SILENCE_MS || waitedMs - pending.valueMs >= VALUES_MS;
@@ -217,11 +222,16 @@ export class RemoteValues {
     return cleared;
   }
 
+  /** The remote is not silent, or the bridge cannot tell, since it is behind with reading. */
+  heard(): void {
+    if (this.pending !== null) this.pending.messageMs = this.clock.mono();
+  }
+
   /** Call for each message, in the order of arrival. */
   judge(publication: Publication): 'outdated' | 'repeated' | 'new' {
     const { resumption, connection, link } = this;
     const { topic, dup, retain, payloadStart, payloadEnd } = publication;
-    if (this.pending !== null) this.pending.messageMs = this.clock.mono();
+    this.heard();
     this.isBusy ||= this.asked.size > 0;
     if (resumption === null || link === null) return 'new';
     const isValue = retain || (link.terms.retainFlag !== 'exact' && this.hasValue(topic));
