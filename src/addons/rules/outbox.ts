@@ -22,9 +22,13 @@ import { isTopicName } from '../../mqtt/topic.ts';
 import { type CountParts, RuleCounts } from './counts.ts';
 import { NOBODY, type OutputParts, type ResultContent, type ResultSource, RuleOutput } from './output.ts';
 import type { RuleOutlet, RuleStore } from './rules.ts';
-import { FIRST_ROW_KEY } from './states.ts';
 
 const TABLE = `${UNSENT_TABLE}results`;
+/**
+ * The store sorts keys as text. Numbers of equal length keep their order there, so the rows of devices that report one
+ * after the other share their pages, and a commit writes fewer.
+ */
+export const FIRST_ROW_KEY = 100_000;
 /** Results that leave in one go. They take a few milliseconds, and then other work has its turn. */
 export const BATCH_RESULTS = 500;
 /** A long outbox sends this share of itself in one go, so that it keeps up with any source. */

@@ -9,15 +9,11 @@ import type { ClaimedTable, StateTables } from '../../broker/broker.ts';
 import { kindOfRule, type RuleKindName } from '../../config/schema/rules.ts';
 import type { StateRow } from '../../store/store.ts';
 import type { KindParts } from './kind.ts';
+import { FIRST_ROW_KEY } from './outbox.ts';
 import type { RuleOptions } from './rules.ts';
 import { succeeds } from './succession.ts';
 
 const RULE_KEY = 'rule';
-/**
- * The store sorts keys as text. Numbers of equal length keep their order there, so the rows of devices that report one
- * after the other share their pages, and a commit writes fewer.
- */
-export const FIRST_ROW_KEY = 100_000;
 
 /** The table of one rule. */
 export class StateRows {
