@@ -44,7 +44,7 @@ const faults = ({ gateway }: Box): string => JSON.stringify(gateway.faults());
 
 describe('load changes only the speed', () => {
   // These have a cleared value, an echo or a plain message on a retained topic in the very moment of a change.
-  test.each([...seeds(rounds(2, 14)), 15, 18, 29, 49, 164, 269, 484, 731])('story %i', async (seed) => {
+  test.each([...seeds(rounds(2, 14)), 15, 18, 29, 49, 164, 269, 484, 731, 1189])('story %i', async (seed) => {
     seedPauses(seed);
     expect((await judgeLoad(seed)).breach).toBeNull();
   });

@@ -230,7 +230,7 @@ export class Subscriptions implements LocalSide, ReturnPath {
     this.hold = null;
     if (this.channel?.take(publication) === true || this.echoes.isTest(publication)) return SUCCESS;
     // A fetched value may equal a message that was just sent, whose echo is still to come.
-    const isValue = publication.retain && this.terms.retainFlag === 'stripped' && !this.values.isComplete;
+    const isValue = publication.retain && this.terms.retainFlag !== 'exact' && !this.values.isComplete;
     if (!isValue && this.echoes.isEcho(publication)) {
       this.count(topic, 'loop');
       return SUCCESS;
