@@ -22,7 +22,9 @@ export default class EventReporter implements Reporter {
 
   onTestModuleEnd(module: TestModule): void {
     const file = module.relativeModuleId;
-    if (module.state() === 'failed') tell({ kind: 'failure', file, name: 'its imports or hooks' });
+    // On a busy machine, the end of a file can be reported before the result of its last test.
+    const [failed] = module.children.allTests('failed');
+    if (module.state() === 'failed') tell({ kind: 'failure', file, name: failed?.fullName ?? 'its imports or hooks' });
     tell({ kind: 'end', file });
   }
 
