@@ -15,8 +15,11 @@ interface Change {
   readonly machine: number;
   readonly field: string;
   readonly value: number | string | null;
+  readonly qos: 1 | 2;
   readonly sentMs: number;
   ackedMs: number;
+  /** The device has sent it again on a new connection. */
+  isRepeated: boolean;
 }
 
 export interface HeldStory {
@@ -34,12 +37,33 @@ export function judgeHeld(story: HeldStory): string[] {
   return [
     ...story.changes.flatMap(({ ackedMs, sentMs }) => (ackedMs === Infinity ? `no answer to ${sentMs}` : [])),
     ...judgeTicks(story, ticksMs),
-    ...machines.flatMap((machine) => [
-      ...ticksMs.flatMap((atMs) => judgeSample(story, 'lasting', machine, atMs)),
-      ...ticksMs.flatMap((atMs) => judgeSample(story, 'brief', machine, atMs)),
-      ...judgeAlarms(story, machine),
-    ]),
+    ...machines.flatMap((machine) => {
+      const verdicts = arrivalOrders(story.changes.filter((one) => one.machine === machine)).map((changes) => [
+        ...ticksMs.flatMap((atMs) => judgeSample({ ...story, changes }, 'lasting', machine, atMs)),
+        ...ticksMs.flatMap((atMs) => judgeSample({ ...story, changes }, 'brief', machine, atMs)),
+        ...judgeAlarms({ ...story, changes }, machine),
+      ]);
+      return verdicts.find((complaints) => complaints.length === 0) ?? verdicts[0];
+    }),
   ];
+}
+
+/**
+ * The orders in which one machine's changes can have arrived last, with that of their sending first. When a device
+ * sends again what was not acknowledged, a broker takes QoS 1 anew, but not the QoS 2 behind it that it already has.
+ */
+function arrivalOrders(changes: readonly Change[]): Change[][] {
+  return changes.reduce<Change[][]>(
+    (orders, change) =>
+      orders.flatMap((order) => {
+        const isBehind = (one: Change): boolean => one.qos === 1 && one.isRepeated && one.ackedMs > change.sentMs;
+        const from = order.findLastIndex((one) => one.field === change.field && !isBehind(one)) + 1;
+        const overtaken = order.slice(from).filter((one) => one.field === change.field);
+        const mayLead = change.qos === 2 && change.isRepeated && overtaken.length > 0;
+        return [[...order, change], ...(mayLead ? [order.toSpliced(order.indexOf(overtaken[0]), 0, change)] : [])];
+      }),
+    [[]],
+  );
 }
 
 function* judgeTicks({ uptimes, clockSteps }: HeldStory, ticksMs: readonly number[]): Generator<string> {

@@ -5,7 +5,8 @@ import { playHeld } from './held.ts';
 import { judgeHeld } from './held-judge.ts';
 import { AUTUMN, judgeLine, playLine, SPRING } from './line.ts';
 
-test.each(upTo(8))('samples and alarms follow from the acknowledged changes: seed %i', async (seed) => {
+// In the last story, a repeat at QoS 1 arrives after the QoS 2 that was sent behind it.
+test.each([...upTo(7), 288])('samples and alarms follow from the acknowledged changes: seed %i', async (seed) => {
   expect(judgeHeld(await playHeld(seed + 1))).toEqual([]);
 });
 

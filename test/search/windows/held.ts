@@ -69,7 +69,8 @@ class Story {
     const qos = this.random.pick([1, 2] as const);
     const message = { topic: `line/${machine}/${field}`, payload: JSON.stringify(value), qos, retain: false };
     this.messages.push(message);
-    this.seen.changes.push({ machine, field, value, sentMs: this.plant.clock.mono(), ackedMs: Infinity });
+    const sentMs = this.plant.clock.mono();
+    this.seen.changes.push({ machine, field, value, qos, sentMs, ackedMs: Infinity, isRepeated: false });
     this.machines[machine].publish([message]);
   }
 
@@ -82,8 +83,10 @@ class Story {
 
   private look(): void {
     const atMs = this.plant.clock.mono();
-    for (const [i, change] of this.seen.changes.entries())
+    for (const [i, change] of this.seen.changes.entries()) {
       if ((this.messages[i].answer ?? 0x80) < 0x80) change.ackedMs = Math.min(change.ackedMs, atMs);
+      change.isRepeated = this.messages[i].repeated === true;
+    }
     for (const { topic, payload } of this.desk.received.splice(0))
       this.seen.results.push({ topic, fields: JSON.parse(payload), atMs });
   }

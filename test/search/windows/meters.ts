@@ -37,7 +37,9 @@ export interface MeterDay {
   readonly meters: readonly MeterRecord[];
   readonly gateway: readonly (typeof GATEWAYS)[number][];
   readonly results: readonly MeterResult[];
+  /** The true time at the end, and what the gateway's clock showed then. */
   readonly endMs: number;
+  readonly endWallMs: number;
 }
 
 class Meter implements MeterRecord {
@@ -145,13 +147,13 @@ export async function playMeters(seed: number): Promise<MeterDay> {
         await plant.run(PERIOD_MS);
       }
     }
-    const endMs = trueMs();
+    const [endMs, endWallMs] = [trueMs(), clock.now()];
     for (const _ of upTo(2)) {
       clock.jump(2 * HOUR_MS);
       await plant.run(5000);
     }
     const results = desk.received.map(({ topic, payload }): MeterResult => ({ topic, ...JSON.parse(payload) }));
-    return { meters, gateway, results, endMs };
+    return { meters, gateway, results, endMs, endWallMs };
   } finally {
     await plant.crash();
     plant.disk.close();
@@ -173,8 +175,13 @@ function* judgeMeter(rule: (typeof RULES)[number], number: number, day: MeterDay
   if (!hasLeapt && starts.some((start, i) => start <= starts[i - 1])) yield `uses a start twice: ${starts}`;
   // The result of an alarm must keep coming. A gateway that is behind cannot know how long it was down.
   const lastMs = starts.at(-1) ?? 0;
-  const hasRecovered = day.gateway.at(-1) !== '2035' && day.gateway.at(-2) !== '2035';
-  if (hasRecovered && Math.abs(lastMs - day.endMs) > 6 * WINDOW_MS) yield `ends at ${lastMs}, and not at ${day.endMs}`;
+  // Nor can it know the time if its last windows are those of 2035. It must then go by its clock, once that shows a
+  // date.
+  const since = day.gateway.slice(day.gateway.lastIndexOf('2035') + 1);
+  const isLost = hasLeapt && (since[0] === 'behind' || since[0] === '1970');
+  const endMs = isLost ? day.endWallMs : day.endMs;
+  const hasRecovered = since.length > 1 && endMs > Date.UTC(2020, 0);
+  if (hasRecovered && Math.abs(lastMs - endMs) > 6 * WINDOW_MS) yield `ends at ${lastMs}, and not at ${endMs}`;
   const isBuffered = rule === 'arrival' && clocks.includes('buffers');
   if (!isBuffered && !hasLeapt && results.some(({ count }) => count > 4 * PER_WINDOW))
     yield 'has a window that stays open';
