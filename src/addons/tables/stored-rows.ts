@@ -19,16 +19,13 @@ export interface ComparedRows {
 export async function compareWithStored(
   database: TableDatabase,
   rows: readonly TimedRow[],
-  { key, time, keptSerial }: RowBinder,
+  binder: RowBinder,
   nowMs: number,
 ): Promise<ComparedRows> {
+  const { time, keptSerial } = binder;
   if (time === null && keptSerial === null) return { rows, older: [] };
-  const nameOf = (values: readonly BoundValue[]): string => keyName(key, values);
-  const names = rows.map((row) => nameOf(keyOf(row, key)));
-  const keys = new Map(rows.map((row, i) => [names[i], keyOf(row, key)]));
-  const found = await database.lookUp(key, [...keys.values()], [...key, time ?? key[0], keptSerial ?? key[0]]);
-  const foundNames = found.map(nameOf);
-  const reached = new Map(found.map((row, i) => [foundNames[i], millisecondsOf(row[key.length])]));
+  const { names, stored } = await lookUp(database, rows, binder);
+  const reached = new Map([...stored].map(([name, { timeMs }]) => [name, timeMs]));
   // A column with fewer decimal places may have rounded the stored time up.
   const roundingMs = time?.kind === 'time' && time.scale !== undefined ? 10 ** (3 - time.scale) / 2 : 0;
   const older = rows.filter(({ columns, values, isForced }, i) => {
@@ -38,10 +35,9 @@ export async function compareWithStored(
     return false;
   });
   if (keptSerial === null) return { rows, older };
-  const serials = new Map(found.map((row, i) => [foundNames[i], row[key.length + 1]]));
   const widened = new Map<BoundRow['columns'], DatabaseColumn[]>();
   const withSerial = (row: TimedRow, i: number): TimedRow => {
-    const serial = serials.get(names[i]) ?? null;
+    const serial = stored.get(names[i])?.serial ?? null;
     if (serial === null || row.columns.some(({ name }) => name === keptSerial.name)) return row;
     const columns = widened.get(row.columns) ?? [...row.columns, keptSerial];
     widened.set(row.columns, columns);
@@ -54,12 +50,29 @@ export async function compareWithStored(
 export async function storedTimes(
   database: TableDatabase,
   rows: readonly (BoundRow | null)[],
-  { key, time }: RowBinder,
+  binder: RowBinder,
 ): Promise<number[]> {
-  const keys = rows.flatMap((row) => (row === null ? [] : [keyOf(row, key)]));
-  const found = time === null || keys.length === 0 ? [] : await database.lookUp(key, keys, [...key, time]);
-  const times = new Map(found.map((row) => [keyName(key, row), millisecondsOf(row[key.length])]));
-  return rows.map((row) => (row && times.get(keyName(key, keyOf(row, key)))) ?? Number.NaN);
+  const bound = binder.time === null ? [] : rows.filter((row) => row !== null);
+  if (bound.length === 0) return rows.map(() => Number.NaN);
+  const { stored } = await lookUp(database, bound, binder);
+  return rows.map((row) => (row && stored.get(keyName(binder.key, keyOf(row, binder.key)))?.timeMs) ?? Number.NaN);
+}
+
+/** The name of each row's key, and by that name what is stored. */
+async function lookUp(
+  database: TableDatabase,
+  rows: readonly BoundRow[],
+  { key, time, keptSerial }: RowBinder,
+): Promise<{ names: string[]; stored: Map<string, { timeMs: number; serial: BoundValue }> }> {
+  const keys = rows.map((row) => keyOf(row, key));
+  const names = keys.map((values) => keyName(key, values));
+  const distinct = new Map(names.map((name, i) => [name, keys[i]]));
+  const found = await database.lookUp(key, [...distinct.values()], [...key, time ?? key[0], keptSerial ?? key[0]]);
+  const storedOf = (row: readonly BoundValue[]) => ({
+    timeMs: millisecondsOf(row[key.length]),
+    serial: row[key.length + 1],
+  });
+  return { names, stored: new Map(found.map((row) => [keyName(key, row), storedOf(row)])) };
 }
 
 function keyName(key: readonly DatabaseColumn[], values: readonly BoundValue[]): string {
