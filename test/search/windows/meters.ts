@@ -181,7 +181,11 @@ function* judgeMeter(rule: (typeof RULES)[number], number: number, day: MeterDay
   const isLost = hasLeapt && (since[0] === 'behind' || since[0] === '1970');
   const endMs = isLost ? day.endWallMs : day.endMs;
   const hasRecovered = since.length > 1 && endMs > Date.UTC(2020, 0);
-  if (hasRecovered && Math.abs(lastMs - endMs) > 6 * WINDOW_MS) yield `ends at ${lastMs}, and not at ${endMs}`;
+  // A clock that goes back just when the gateway forgets its times is like one that has always been an hour off.
+  const isOff = rule === 'timed' && hasLeapt && clocks[ACTS - since.length] === 'back';
+  const misses = (ms: number): boolean => Math.abs(lastMs - ms) > 6 * WINDOW_MS;
+  if (hasRecovered && misses(endMs) && (!isOff || misses(day.endMs - HOUR_MS)))
+    yield `ends at ${lastMs}, and not at ${endMs}`;
   const isBuffered = rule === 'arrival' && clocks.includes('buffers');
   if (!isBuffered && !hasLeapt && results.some(({ count }) => count > 4 * PER_WINDOW))
     yield 'has a window that stays open';

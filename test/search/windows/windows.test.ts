@@ -11,11 +11,15 @@ test.each(upTo(40))('an acknowledged reading is in exactly one window, which is 
   expect(judge(observed)).toEqual([]);
 });
 
-test.each(upTo(8))('increase is what was used, whatever meters send and clocks show: seed %i', async (seed) => {
-  const day = await playMeters(seed + 1);
-  expect(judgeMeters(day)).toEqual([]);
-  expect(judgeMeters({ ...day, results: [...day.results, ...day.results] }).join()).toContain('but has used');
-});
+// In the last, a device's clock that is an hour ahead seems right, since the gateway's shows 2035.
+test.each([...upTo(7), 379])(
+  'increase is what was used, whatever meters send and clocks show: seed %i',
+  async (seed) => {
+    const day = await playMeters(seed + 1);
+    expect(judgeMeters(day)).toEqual([]);
+    expect(judgeMeters({ ...day, results: [...day.results, ...day.results] }).join()).toContain('but has used');
+  },
+);
 
 test('the judge notices a window that is missing, and one that comes twice', async () => {
   let observed = await play(1);

@@ -128,8 +128,12 @@ export class WindowRunner implements RuleKind, TimeoutUser, WindowRule {
 
   start(): void {
     const { series, parts, clock } = this;
+    // What this gateway's clock showed counts, and not that of a device, which only seemed right beside a wrong one.
     let latestMs = 0;
-    for (const id of series.all()) latestMs = Math.max(latestMs, reachedMs(series.stateOf(id)));
+    for (const id of series.all()) {
+      const state = series.stateOf(id);
+      latestMs = Math.max(latestMs, reachedMs(state) + state.lagMs);
+    }
     const behindMs = latestMs - clock.now();
     if (behindMs > this.lengthMs + (this.hasTime ? AHEAD_MS : 0)) {
       const seconds = Math.round(behindMs / 1000);
