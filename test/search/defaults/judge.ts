@@ -70,10 +70,11 @@ export class Account {
     this.latest.set(source, Number(number));
   }
 
-  complaints(): string[] {
+  /** @param refusals how often the gateway has refused the box. [exception 9] Each such message can be overtaken. */
+  complaints(refusals = 0): string[] {
     const lost = this.lost();
     const losses = lost.length === 0 ? [] : [`${this.name} lost ${lost.length} messages, the first ${lost[0]}`];
-    return [...losses, ...this.disorders.slice(0, 3)];
+    return [...losses, ...(this.disorders.length > refusals ? this.disorders.slice(0, 3) : [])];
   }
 
   /** @param mostCount only the largest messages count */

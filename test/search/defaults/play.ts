@@ -14,6 +14,8 @@ const PATIENCE_MS = 45_000;
 const QUIET_MS = 1000;
 /** The reasons under which the gateway counts what has found no room. */
 const NO_ROOM = ['queue-full', 'evicted', 'store-full'];
+/** A full store also counts each time that it refuses a box, which then sends the message again. */
+const REFUSED = ['store-full'];
 
 interface Party {
   readonly end: FarEnd;
@@ -40,6 +42,7 @@ class Stage {
   sent = 0;
   /** The drops of the runs that have ended. */
   counted = 0;
+  refusals = 0;
   private api = '';
   readonly parties = new Map<ReceiverKind, Party>();
   private readonly sources = new Map<SourceKind, Source>();
@@ -77,11 +80,11 @@ class Stage {
   private async compareDrops(): Promise<void> {
     const { parties, scene } = this;
     const missing = (): number => [...parties.values()].reduce((sum, { account }) => sum + account.missingCount, 0);
-    this.counted += await this.drops();
+    await this.count();
     await poll(() => missing() <= this.counted, { patienceMs: this.patienceMs, progress: missing, everyMs: 50 });
     // A kill can bring back what was dropped.
     const mayExceed = scene.steps.some(({ kind }) => kind === 'kill');
-    if (missing() > this.counted || (missing() < this.counted && !mayExceed))
+    if (missing() > this.counted || (missing() < this.counted - this.refusals && !mayExceed))
       throw new Error(`${missing()} messages are missing, and ${this.counted} are counted as dropped`);
   }
 
@@ -96,11 +99,16 @@ class Stage {
     return ((await response.json()) as { data: Row[] }).data;
   }
 
+  private async count(): Promise<void> {
+    this.counted += await this.drops(NO_ROOM);
+    if (this.sources.has('box')) this.refusals += await this.drops(REFUSED);
+  }
+
   /** The drops of this run. A queue drops its oldest messages in the background, so it waits for that to end. */
-  private async drops(): Promise<number> {
+  private async drops(reasons: readonly string[]): Promise<number> {
     for (let before = -1; ; await sleep(this.scene.roomBytes === undefined ? 0 : QUIET_MS)) {
       const rows = await this.get<{ reason: string; count: number; kept: number }>('/drops/reasons');
-      const count = rows.reduce((sum, row) => sum + (NO_ROOM.includes(row.reason) ? row.count - row.kept : 0), 0);
+      const count = rows.reduce((sum, row) => sum + (reasons.includes(row.reason) ? row.count - row.kept : 0), 0);
       if (count === before) return count;
       before = count;
     }
@@ -175,7 +183,7 @@ class Stage {
   private async restart(kind: 'stop' | 'kill'): Promise<void> {
     const present = [...this.parties.values()].filter(({ state }) => state !== 'away');
     for (const party of present) if (party.end.isVolatile === true) await this.leave(party);
-    this.counted += await this.drops();
+    await this.count();
     await this.gateway[kind]();
     await this.start();
     for (const party of present) await this.arrive(party);
@@ -217,7 +225,7 @@ export async function play(program: Program, scene: Scene, patienceMs = PATIENCE
     (error: unknown) => [errorText(error)],
   );
   const accounts = [...stage.parties.values()].map(({ account }) => account);
-  const complaints = [...failures, ...accounts.flatMap((account) => account.complaints())];
+  const complaints = [...failures, ...accounts.flatMap((account) => account.complaints(stage.refusals))];
   const excused = accounts.reduce((sum, account) => sum + (account.isSettled ? account.missingCount : 0), 0);
   await stage.clear();
   return { sent: stage.sent, excused, counted: stage.counted, complaints };
