@@ -6,6 +6,7 @@ import { Box, type BoxFile } from './box.ts';
 import { type Make, MOSQUITTO, type Sent } from './remote.ts';
 
 const SECONDS = 20;
+const LAG_MS = 660_000;
 
 interface LoadStory {
   readonly make: Make;
@@ -63,8 +64,7 @@ export function drawLoadStory(seed: number): LoadStory {
     { first: 8000, perSecond: 0 },
     { first: 0, perSecond: 400 },
   ]);
-  // Where the bit is masked, a topic's first value waits for the next subscription, as the manual says.
-  for (let n = bit === 'masks' ? 0 : random.below(4); n > 0; n--) {
+  for (let n = random.below(4); n > 0; n--) {
     const message = { topic: `down/new${n}`, payload: 'on', qos: 1, retain: true } as const;
     events.set(random.below(SECONDS * 10), { isLocal: false, message });
   }
@@ -91,6 +91,8 @@ function play({ make, file, backlog, events }: LoadStory, isLoaded: boolean) {
     box.publish({ topic: 'up/last', payload: 'x', qos: 1 });
     await box.until(() => box.isIdle, 180_000);
     await box.run(15_000);
+    // Where the bit is masked, the copy of a topic's first value lags until the bridge has returned to MQTT 5.
+    if (make.bit === 'masks') await box.until(() => isDeepStrictEqual(box.values.box, box.values.centre), LAG_MS);
     const readings = remote.got.filter(({ topic }) => topic === 'up/reading');
     const queue = box.gateway.broker.queues?.find('mqtt:up');
     const arrived = {

@@ -44,7 +44,7 @@ const faults = ({ gateway }: Box): string => JSON.stringify(gateway.faults());
 
 describe('load changes only the speed', () => {
   // These have a cleared value, an echo or a plain message on a retained topic in the very moment of a change.
-  test.each([...seeds(rounds(2, 14)), 15, 18, 29, 49, 164, 269, 484, 731, 1189])('story %i', async (seed) => {
+  test.each([...seeds(rounds(2, 14)), 15, 18, 29, 49, 52, 164, 269, 484, 731, 1189])('story %i', async (seed) => {
     seedPauses(seed);
     expect((await judgeLoad(seed)).breach).toBeNull();
   });
@@ -383,4 +383,21 @@ test('a topic that is first retained later is so at the box, where the flag is k
     box.remote.publish({ topic: 'down/new', payload: '1', qos: 1, retain: true });
     await box.run(2000);
     expect([box.values.box, payloads(box.got)]).toEqual([['down/new 1'], ['1']]);
+  }));
+
+test('a remote that has once kept the flag is not asked again, so no live value is taken for an answer', () =>
+  started(MOSQUITTO, `proto_ver = 4, ${DOWN}`, async (box) => {
+    const sent = ['off', 'auto'].map((payload): Sent => ({ topic: 'down/mode', payload, qos: 1, retain: true }));
+    // Until then, a value may be a late answer to the subscription.
+    await box.run(60_000);
+    for (let n = 0; n < 20; n++)
+      sent.push(
+        { topic: 'down/mode', payload: 'reboot', qos: 1 },
+        ...[false, true].map((retain) => ({ topic: `down/pump${n}`, payload: 'on', qos: 1 as const, retain })),
+      );
+    for (const message of sent) {
+      box.remote.publish(message);
+      await box.run(300);
+    }
+    expect([payloads(box.got), box.remote.counts.subscribe]).toEqual([payloads(sent), 1]);
   }));

@@ -114,6 +114,10 @@ export class RemoteValues {
   private retainFlag: Terms['retainFlag'] = 'exact';
   /** The session may still hold messages from which the subscriptions of an older version have stripped RETAIN. */
   hasStrippedLeft = false;
+  /**
+   * A live message has come with RETAIN on this connection, so the remote strips none, whatever the terms leave open.
+   */
+  hasKeptFlag = false;
   /** Whether the connection resumes an implied session, and whether all its rules then fetch their values. */
   private resumption: { readonly fetches: boolean } | null = null;
   /** While a fetch is not complete: when its last value came, and when any message did. */
@@ -144,6 +148,7 @@ export class RemoteValues {
     const fetches = options.subscription.every(({ stored, retainHandling }) => stored === true && retainHandling === 0);
     this.hasStrippedLeft = isResumed && (this.hasStrippedLeft || this.retainFlag !== 'exact');
     this.retainFlag = link.terms.retainFlag;
+    this.hasKeptFlag = false;
     this.link = link;
     this.connection++;
     if (!isResumed) this.session++;
@@ -294,6 +299,9 @@ export class RemoteValues {
     const { topic } = publication;
     const memory = this.of(topic);
     const running = this.fetchesOf(null, topic);
+    // A late answer would be the first of its topic in that fetch, or a copy of the last one.
+    const isFollowing = running.every((fetch) => memory.served.some(([one]) => one === fetch));
+    this.hasKeptFlag ||= this.isComplete && isFollowing && !publication.dup && !isHeld(publication, held);
     const answered = kind === 'fetched' ? this.fetchesOf(filter, topic) : [];
     if (kind === 'known') answered.push(...running);
     else memory.digests = [digestOf(publication)];
