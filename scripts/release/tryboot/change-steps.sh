@@ -271,7 +271,7 @@ install_old_site() {
 # The last release let this file pass, and with it every client.
 refuse_upgrade() {
   local pid said
-  echo 'auth.acl_files = "acl"' >$etc/tidegate.d/slip.conf
+  echo 'auth.pwd_file = "passwords"' >$etc/tidegate.d/slip.conf
   pid=$(shown MainPID)
   ! said=$(dpkg -i /opt/t.deb 2>&1) || failed "an upgrade with a file that the new release refuses has passed"
   holds "an upgrade names the line to mend" "$said" slip.conf
