@@ -1,20 +1,22 @@
-// The account of this machine that has opened a connection over loopback. Linux lists every TCP socket with its owner,
-// so the caller's end is the line that mirrors ours. Source: the kernel's Documentation/networking/proc_net_tcp.rst.
+// The account of this machine that has opened a connection over loopback. Linux knows the owner of every TCP socket.
+// Without koffi or sock_diag, it still lists them all, and the caller's end is the line that mirrors ours. Source: the
+// kernel's Documentation/networking/proc_net_tcp.rst.
 import { readFile } from 'node:fs/promises';
-import { type Socket, SocketAddress } from 'node:net';
+import { SocketAddress } from 'node:net';
 import { endianness } from 'node:os';
+import { type TcpEnds, tcpPeer } from '../../base/system/sock-diag.ts';
 
 /** /proc/net is hidden from a service with ProcSubset=pid. */
 const TABLES = ['/proc/self/net/tcp', '/proc/self/net/tcp6'];
-
-type Ends = Pick<Socket, 'localAddress' | 'localPort' | 'remoteAddress' | 'remotePort'>;
 
 export function canNameAccounts(): boolean {
   return process.platform === 'linux';
 }
 
-/** The user id of the other end; null if the system does not say. O(sockets of the machine). */
-export async function accountOf(ends: Ends): Promise<number | null> {
+/** The user id of the other end; null if the system does not say. */
+export async function accountOf(ends: TcpEnds): Promise<number | null> {
+  const peer = tcpPeer(ends);
+  if (peer !== null) return peer.uid;
   for (const table of canNameAccounts() ? TABLES : []) {
     const owner = ownerIn(await readFile(table, 'latin1').catch(() => ''), ends);
     if (owner !== null) return owner;
@@ -22,7 +24,7 @@ export async function accountOf(ends: Ends): Promise<number | null> {
   return null;
 }
 
-export function ownerIn(table: string, { localAddress, localPort, remoteAddress, remotePort }: Ends): number | null {
+export function ownerIn(table: string, { localAddress, localPort, remoteAddress, remotePort }: TcpEnds): number | null {
   const end = (port = 0): string => `([0-9A-F]+):${port.toString(16).toUpperCase().padStart(4, '0')}`;
   const line = new RegExp(`: ${end(remotePort)} ${end(localPort)}(?: +\\S+){4} +(\\d+) +\\S+ +(\\d+)`, 'g');
   for (const [, own, peer, uid, inode] of table.matchAll(line)) {

@@ -1,8 +1,8 @@
 // Answers what a peer's machine has, what its program has read, and whether the machine still answers.
 //
 //   peer                         its machine has   its program has read
-//   Unix socket                  all               sock-diag.ts, or own-socket.ts to the nearest write
-//   TCP, this network namespace  own-socket.ts     sock-diag.ts
+//   Unix socket                  all               unread.ts, or own-socket.ts to the nearest write
+//   TCP, this network namespace  own-socket.ts     unread.ts
 //   TCP, elsewhere               own-socket.ts     unknown
 //
 // Without koffi or sock_diag, tcp-table.ts gives the same answers for TCP, a moment later. Invariants:
@@ -14,8 +14,8 @@ import { plainAddress } from '../address.ts';
 import { descriptorOf } from '../socket.ts';
 import type { PeerState } from '../transport.ts';
 import { hasHungUp, pendingOutput, setPatientKeepAlive, setResetOnClose, tcpInfo } from './own-socket.ts';
-import { unreadByPeer } from './sock-diag.ts';
 import { type TcpRow, type TcpTable, tcpTable } from './tcp-table.ts';
+import { unreadByPeer } from './unread.ts';
 
 /** A single retransmission or probe is common on a line that works. */
 const MISSES = 2;

@@ -1,13 +1,17 @@
 // Without a login, only root and the gateway's own account are admins: src/admin/access/local-account.ts.
 import { execFile } from 'node:child_process';
+import { once } from 'node:events';
+import { type AddressInfo, connect, createServer } from 'node:net';
 import { promisify } from 'node:util';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { ownerIn } from '../../../src/admin/access/local-account.ts';
 import { systemClock } from '../../../src/base/clock.ts';
+import { tcpPeer } from '../../../src/base/system/sock-diag.ts';
 import { loadConfig } from '../../../src/config/load.ts';
 import { Gateway } from '../../../src/gateway/gateway.ts';
 import { Site } from '../../gateway/site.ts';
 import { freePort } from '../../harness/port.ts';
+import { needs } from '../../harness/system.ts';
 
 const NOBODY = 65534;
 const NOT_ROOT = process.getuid?.() === 0 && process.platform === 'linux' ? '' : ': needs root on Linux';
@@ -53,6 +57,22 @@ describe.skipIf(NOT_ROOT !== '')(`a second account of the machine${NOT_ROOT}`, (
 
 test.skipIf(process.platform !== 'linux')("the gateway's own account changes everything (Linux)", async () => {
   expect((await (await started()).call('POST', '/config', REDIRECT)).status).toBe(200);
+});
+
+test('the kernel names the owner of an open connection, but of no listener and no closed socket', async () => {
+  await needs('sock_diag');
+  const server = createServer({ allowHalfOpen: true }).listen(0, '127.0.0.1');
+  onTestFinished(() => void server.close());
+  await once(server, 'listening');
+  const { port } = server.address() as AddressInfo;
+  const caller = connect(port, '127.0.0.1');
+  const [ours] = await once(server, 'connection');
+  onTestFinished(() => void ours.destroy());
+  expect(tcpPeer(ours)?.uid).toBe(process.geteuid?.());
+  expect(tcpPeer({ localAddress: '127.0.0.1', localPort: 1, remoteAddress: '127.0.0.1', remotePort: port })).toBeNull();
+  caller.destroy();
+  await once(ours.resume(), 'end');
+  expect(tcpPeer(ours)).toBeNull();
 });
 
 describe('the table of sockets', () => {
