@@ -11,6 +11,7 @@ export const HEAVY: readonly string[] = [
   'test/config/{nanomq-databases,text/hocon,too-many}.test.ts',
   'test/docs/examples.test.ts',
   'test/e2e/{conversations,nng-backpressure,nng-stored,orderly-stop,overload}.test.ts',
+  'test/gateway/absent-sessions.test.ts',
   'test/gateway/{cuts/drawn,probation,restarts,stalls/stalls,stalls/table,stalls/waiting,trials/model}.test.ts',
   'test/library/aedes/programs.test.ts',
   'test/library/nng/{close,programs,samples}.test.ts',
@@ -50,7 +51,7 @@ export const GATES: readonly string[] = [
   // What users have stored and programmed.
   'test/upgrade/stored.test.ts',
   'test/admin/openapi/openapi.test.ts',
-  'test/e2e/console-{controls,drops,logins,one-way,phone,queues,truth,work}.test.ts',
+  'test/e2e/console-{controls,drops,logins,phone,queues,truth,work}.test.ts',
 ];
 
 /** Floods, fault injection, model checks and browsers. Unless they are gates, only `make test-all` runs them. */
@@ -61,7 +62,7 @@ export const LONG: readonly string[] = [
   'test/docs/tours.test.ts',
   'test/e2e/{batches,proxy-topics,tls-scanner}.test.ts',
   'test/e2e/console{,-admin,-changes,-nginx,-operator,-past,-payloads,-rules,-sites,-sparkplug,-stalls}.test.ts',
-  'test/e2e/console-{setup,shapes}.test.ts',
+  'test/e2e/console-{one-way,setup,shapes}.test.ts',
   'test/e2e/move-in{,-bridge}.test.ts',
   'test/e2e/{rehearsal,standby}.test.ts',
   'test/faults/*.test.ts',

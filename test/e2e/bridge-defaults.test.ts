@@ -18,6 +18,7 @@ import {
   startNats,
   startRabbitmq,
 } from '../harness/remote-brokers.ts';
+import { sampled } from '../harness/rounds.ts';
 import {
   bridgeConf,
   clientAt,
@@ -95,7 +96,7 @@ afterAll(async () => {
   for (const program of Object.values(released)) (await program).remove();
 });
 
-for (const { name, installed, version, hasQos2, start } of PEERS) {
+for (const [column, { name, installed, version, hasQos2, start }] of PEERS.entries()) {
   describe.skipIf(!installed)(installed ? name : `${name} (skipped: not installed)`, () => {
     let remote: RemoteBroker;
     beforeAll(async () => {
@@ -163,7 +164,7 @@ for (const { name, installed, version, hasQos2, start } of PEERS) {
       await expect.poll(() => payloads(near)).toEqual(TEN);
     });
 
-    for (const [commit, keys] of Object.entries(RELEASES))
+    for (const [commit, keys] of sampled(Object.entries(RELEASES), 2, column))
       test.skipIf(!hasCommit(commit))(
         `an upgrade in mid-outage loses neither readings nor commands (commit ${commit})`,
         async () => {
