@@ -164,6 +164,29 @@ export function keyContract(rig: TableRig, isServer = true): void {
     expect(Date.parse(String(time))).toBeGreaterThan((t + 59) * 1000);
   });
 
+  it("lets a row that lags fill the columns that one rule's later rows have left NULL", async () => {
+    const { bench, db } = rig;
+    const conf = (keys: string): string =>
+      tableConf('partial', `${db.keys()}, key = d, ${keys}`, 'd = "payload.d", a = "payload.a", b = "payload.b"');
+    const firstMs = Date.now() - 60_000;
+    const sendAt = async (second: number, values: Reading): Promise<void> => {
+      const userProperties = { 'tidegate-time': new Date(firstMs + 1000 * second).toISOString() };
+      const payload = JSON.stringify({ d: 'x', ...values });
+      await bench.device.publishAsync('partial', payload, { qos: 1, properties: { userProperties } });
+      await bench.drained('partial');
+    };
+    await bench.use(conf(''));
+    for (const n of [1, 2]) await sendAt(n, { a: n });
+    // The store is spared until a row lags.
+    expect(bench.gateway.broker.tables.all.get('table-times:partial')?.size ?? 0).toBe(0);
+    await sendAt(1, { a: 0, b: 1 });
+    expect(await rowsOf('partial', 'a, b')).toEqual([['2', '1']]);
+    await sendAt(3, { a: 3 });
+    await bench.use(conf('queue.max_count = 999'));
+    for (const n of [2, 1]) await sendAt(n, { b: n });
+    expect([await rowsOf('partial', 'a, b'), bench.total('skipped', 'partial')]).toEqual([[['3', '2']], 1]);
+  });
+
   it('goes by the time of a row that was there before its columns had times of their own', async () => {
     const own = tableConf(
       'earlier',
