@@ -104,7 +104,9 @@ export class InfluxWriter implements RowWriter {
           if (jobId && !sentMs.has(jobId)) remember(sentMs, jobId, batch.timesMs[i], 2 * BATCH_POINTS);
         if (!REJECTIONS.includes(result.status)) return this.failureOf(result);
         const answer = new InfluxAnswer(result.body);
-        if ([...answer.conflicts()].filter(([field, type]) => types.learn(field, type)).length > 0) continue;
+        const conflicts = answer.conflicts();
+        if (conflicts.has('topic') && this.encoder.keepTopicField()) continue;
+        if ([...conflicts].filter(([field, type]) => types.learn(field, type)).length > 0) continue;
         const bad = answer.refused(lines);
         if (bad === null) return this.failureOf(result);
         for (const [line, reason] of bad) refused.set(indexes[line], `${result.why}: ${reason}`);

@@ -46,6 +46,7 @@ export class LineEncoder {
   private readonly notices: Notices;
   private readonly spreader: FieldSpreader;
   private shape: LineShape = { names: [], tags: [], isNoField: [], time: -1, topic: -1 };
+  private topicTag: 'topic' | 'topic_tag' = 'topic';
 
   constructor(measurement: string, tags: readonly string[], types: FieldTypes, notices: Notices) {
     this.measurement = measurement.replace(/[, ]/g, '\\$&');
@@ -53,6 +54,14 @@ export class LineEncoder {
     this.types = types;
     this.notices = notices;
     this.spreader = new FieldSpreader(tags, types, notices);
+  }
+
+  /** Version 3 has `topic` as a field, so the tag goes beside it. False if that changes nothing. */
+  keepTopicField(): boolean {
+    if (this.shape.topic < 0 || this.topicTag !== 'topic') return false;
+    this.topicTag = 'topic_tag';
+    this.shape = { ...this.shape, names: [] };
+    return true;
   }
 
   /** null if the row has no field. Throws RowError if its time is none. */
@@ -65,7 +74,7 @@ export class LineEncoder {
     for (let i = 0; i < names.length; i++) {
       if (i < shape.names.length && shape.isNoField[i]) continue;
       // Version 3 takes no field with the name of a tag.
-      const value = names[i] === 'topic' && values[i] === values[shape.topic] ? null : this.valueOf(row, i);
+      const value = names[i] === this.topicTag && values[i] === values[shape.topic] ? null : this.valueOf(row, i);
       if (value === null) continue;
       const column = names[i];
       const { name, type, prefix } = this.types.fieldFor(column, value, names);
@@ -102,10 +111,10 @@ export class LineEncoder {
     if (shape.names.length === names.length && shape.names.every((name, i) => name === names[i])) return shape;
     const time = names.findIndex((name) => name.toLowerCase() === TIME);
     const topic = names.indexOf(TOPIC_TAG);
-    const own = tags.filter((tag) => names.includes(tag) && (topic < 0 || tag !== 'topic'));
+    const own = tags.filter((tag) => names.includes(tag) && (topic < 0 || tag !== this.topicTag));
     this.shape = {
       names,
-      tags: [...own, ...(topic < 0 ? [] : ['topic'])]
+      tags: [...own, ...(topic < 0 ? [] : [this.topicTag])]
         .sort()
         .map((tag) => [own.includes(tag) ? names.indexOf(tag) : topic, `,${escapeName(tag)}=`]),
       isNoField: names.map((name, i) => i === time || i === topic || tags.includes(name)),

@@ -121,6 +121,20 @@ it('reads the type that version 3 expects', () => {
   expect([...answer.conflicts()]).toEqual([['v', 'unsigned']]);
 });
 
+it('puts the tag beside `topic` if version 3 has that as a field', async () => {
+  const { server, table, conf } = await standIn(3, undefined, 'topic = topic');
+  const conflict = "invalid column type for column 'topic', expected iox::column_type::field::string, got another";
+  server.fault = () => (server.requests.at(-1)?.lines[0]?.includes(',topic=') ? [400, conflict] : null);
+  await bench.use(
+    conf.replace(`from = "${table}"`, 'from = "plug/+", window = 1s').replace('= topic', '= topic, n = count'),
+  );
+  for (const topic of ['plug/a', 'plug/b']) await bench.send(topic, ['1']);
+  await until(() => server.points.size === 2);
+  expect([...server.points].map(([series, fields]) => `${series.split(' ')[0]} ${fields}`).sort()).toEqual(
+    ['a', 'b'].map((plug) => `${table},topic_tag=plug/${plug} topic="plug/${plug}",n=1`),
+  );
+});
+
 it('obeys Retry-After', async () => {
   const { server, table } = await standIn(2);
   server.fault = () => (server.requests.length === 2 ? [429, 'slow down', { 'retry-after': '1' }] : null);
