@@ -99,6 +99,23 @@ describe('every', () => {
     expect(await next(30)).toEqual([]);
   });
 
+  it.each([
+    ['a wrong reading', [5000, 5001, 65_535, 5002, 5003], 3],
+    ['two wrong readings', [5000, 5001, 65_535, 60_000, 5002], 2],
+    ['a real jump', [5000, 5001, 9000, 9001, 9002], 4002],
+  ])('gives a window the increase of the readings themselves, with %s', async (_, readings, increase) => {
+    const window = 'from = "now/+", window = 1m, value = "payload.n", set.i = increase, to = "out/{1}"';
+    const { send, next } = await line(
+      `from = "line/+/+", every = 10s, hold = 0, to = "now/{1}" }\nrules.w { ${window}`,
+    );
+    const results: string[] = [];
+    for (const reading of readings) {
+      await send('line/a/n', String(reading));
+      results.push(...(await next(75)));
+    }
+    expect(results.reduce((sum, one) => sum + JSON.parse(one.split(' ')[1]).i, 0)).toBe(increase);
+  });
+
   it('regroups its values for a new `to`, and forgets them on request or when it is switched off', async () => {
     const { plant, send, next, change } = await line(`${EVERY}, hold = 0`);
     await send('line/a/x', '1');
@@ -123,6 +140,17 @@ describe('every', () => {
 });
 
 describe('for', () => {
+  it('begins to wait for a value that is retained when the rule is added, but not again after a restart', async () => {
+    const { send, next, restart, change } = await line(`${HOT}, enable = false`);
+    await send('line/a/temp', '90', 1, true);
+    await change(HOT);
+    expect(await next(70)).toEqual([expect.stringContaining('"active":true')]);
+    await send('line/a/temp', '20');
+    expect(await next(1)).toEqual([expect.stringContaining('"active":false')]);
+    await restart('stop');
+    expect(await next(70)).toEqual([]);
+  });
+
   it('reports once, stays through an error and a crash, and ends with the same since', async () => {
     const { plant, send, next, restart } = await line(HOT);
     const since = new Date(plant.clock.now()).toISOString();

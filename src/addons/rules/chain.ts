@@ -31,6 +31,8 @@ function namesIn(clientId: string): string[] {
 export class Chains {
   /** Set while a message is published that stems from an item of `each`. */
   tally: ItemTally | null = null;
+  /** The running rules with `every`, whose results repeat a value until it changes. */
+  readonly samplers = new Set<string>();
   private readonly broker: Pick<Broker, 'attach'>;
   /** By client id. */
   private readonly chains = new Map<string, Chain>();

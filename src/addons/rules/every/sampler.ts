@@ -76,12 +76,14 @@ export class ValueSampler implements RuleKind {
     values.regroup(({ topic, key }) => (isAlike ? this.finder.placeOf(topic, key) : null));
     values.rows.define(options);
     values.attach(this);
+    this.parts.chains.samplers.add(options.name);
     this.parts.metrics.read(RULE_METRICS.series, () => values.size, { rule: options.name });
   }
 
   stop(): void {
     this.values.attach(null);
     this.release();
+    this.parts.chains.samplers.delete(this.context.rule.options.name);
     this.parts.metrics.remove(RULE_METRICS.series, { rule: this.context.rule.options.name });
   }
 

@@ -37,6 +37,7 @@ export class ConditionWatcher implements RuleKind, ConditionUser {
   private readonly showsMessage: boolean;
   /** Open until the last change that a message has caused is committed. */
   private commit = new Hold();
+  private isNew = false;
 
   constructor(context: KindContext, parts: KindParts, conditions: Conditions) {
     const { rule } = context;
@@ -65,6 +66,7 @@ export class ConditionWatcher implements RuleKind, ConditionUser {
       const isOver = !isAlike && one.last !== null && this.select(one.topic, one.last) !== 'passed';
       if (isOver || sourceFor(rule, one.topic) === undefined) conditions.remove(one);
     }
+    this.isNew = conditions.rows.options === null;
     conditions.rows.define(rule.options);
     conditions.attach(this);
     this.parts.metrics.read(RULE_METRICS.active, () => conditions.active.size, { rule: rule.options.name });
@@ -90,6 +92,14 @@ export class ConditionWatcher implements RuleKind, ConditionUser {
     }
     // A message that changes nothing relies on the change before it. While the disk fails, rows wait in memory.
     if (this.commit.open && message.qos > 0 && journal.writing) publication?.hold().follow(this.commit);
+  }
+
+  /**
+   * A door that was open before the rule began sends no further message. An older rule has seen the value, and maybe
+   * later ones.
+   */
+  takeRetained(message: RuleMessage): void {
+    if (this.isNew) this.take(message, null);
   }
 
   /** An alarm is of more use late than never, so no message is refused for it. */

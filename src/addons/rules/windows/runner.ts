@@ -295,7 +295,16 @@ export class WindowRunner implements RuleKind, TimeoutUser, WindowRule {
     }
     const closes = isOver(before, placed.timeMs);
     if (closes) this.post(id, before);
-    const state = fold(closes ? close(before) : before, reading.value, placed, this, nowMs, message.qos > 0);
+    const isHeld = before.held !== 0 && reading.value === (before.heldNext || before.held);
+    const isCopy = isHeld && message.chain.names.some((name) => this.parts.chains.samplers.has(name));
+    const state = fold(
+      closes ? close(before) : before,
+      reading.value,
+      isCopy ? { ...placed, isCopy } : placed,
+      this,
+      nowMs,
+      message.qos > 0,
+    );
     if (before.held !== 0 && before.held !== state.held && this.context.rule.names.has('increase')) {
       const step = {
         from: before.counter,

@@ -25,6 +25,8 @@ export interface ReadingPlace {
   readonly timeMs: number;
   /** As in WindowState, with this reading; null if it is not doubtful. */
   readonly doubtMs: number | null;
+  /** It is a further sample of a value that `increase` holds back, and so does not confirm that. */
+  readonly isCopy?: boolean;
 }
 
 export interface WindowState extends CounterState {
@@ -94,7 +96,7 @@ export function isOver({ count, endMs }: WindowState, timeMs: number): boolean {
 export function fold(
   state: WindowState,
   value: number,
-  { by, timeMs, doubtMs }: ReadingPlace,
+  { by, timeMs, doubtMs, isCopy }: ReadingPlace,
   rule: WindowRule,
   nowMs: number,
   isAcknowledged: boolean,
@@ -104,7 +106,7 @@ export function fold(
   const setsStart = isFirst || (rule.hasTime && isTimed && !isFixed(state));
   const startMs = setsStart ? startOf(timeMs, rule, 0) : state.startMs;
   const isLatest = setsStart || timeMs >= state.lastMs;
-  const { counter, largestStep, held, heldNext, step } = countReading(state, isLatest ? value : 0);
+  const { counter, largestStep, held, heldNext, step } = countReading(state, isLatest && !isCopy ? value : 0);
   return {
     startMs,
     endMs: setsStart ? startOf(timeMs, rule, 1) : state.endMs,
