@@ -79,6 +79,11 @@ test.each([
   ['bridges.mqtt.b { server = "mqtt://h", proto_ver = 5, clean_start = false }', 'session_expiry_interval'],
   ['bridges.mqtt.b { server = "mqtts://h", ssl.enable = false }', 'whose scheme decides'],
   ['bridges.mqtt.b { server = "mqtt://h", hybrid_servers = ["mqtt://i"] }', 'without hybrid_bridging = true'],
+  [
+    `bridges.mqtt.b { server = "mqtt://h", hybrid_bridging = true, hybrid_servers = ["mqtt://i"], clientid = b
+      subscription = [{ remote_topic = a, qos = 1 }] }`,
+    'write clean_start = false',
+  ],
   ['webhook { url = "http://h", events = [{ event = on_client_subscribe }] }', 'are sent'],
 ])('%s is named', (text, wanted) => {
   expect(said(text)).toEqual([expect.stringContaining(wanted)]);

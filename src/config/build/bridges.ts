@@ -368,6 +368,17 @@ export function buildMqttBridge(name: string, block: MqttKeys, sink: Sink): Mqtt
   }
   checkRemoteTopics(block, sink);
   const { will, ssl: _, forwards, subscription, ...own } = effective(MQTT_BRIDGE, block);
+  const wouldKeep = sink.member(block, 'clientid') !== undefined && subscription.some(({ qos }) => qos > 0);
+  if (
+    wouldKeep &&
+    own.hybridBridging &&
+    own.hybridServers.length > 0 &&
+    sink.member(block, 'clean_start') === undefined
+  ) {
+    const text =
+      'the session is clean, so commands that come while the bridge is away are lost; write clean_start = false';
+    sink.doubt(block, 'hybrid_servers', `${text} to keep them, which can repeat some after a failover, or true`);
+  }
   return {
     ...own,
     name,
