@@ -109,13 +109,13 @@ export class ColumnTimes implements RowWriter {
 
   private get hasOwnTimes(): boolean {
     const hasTime = ({ columns }: FillingRule): boolean => columns.some(({ name }) => name.toLowerCase() === TIME);
-    return !this.key.includes(TIME) && this.parts.rules().some(hasTime);
+    return this.parts.rules().some(hasTime);
   }
 
   /** Whether the rules fill different columns. */
   private get isShared(): boolean {
     const shapes = this.parts.rules().map(({ columns }) => this.valueColumns(columns.map(({ name }) => name)));
-    return !this.key.includes(TIME) && new Set(shapes.map((names) => names.sort().join('\0'))).size > 1;
+    return new Set(shapes.map((names) => names.sort().join('\0'))).size > 1;
   }
 
   private valueColumns(names: readonly string[]): string[] {

@@ -6,6 +6,7 @@
 import { existsSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
 import { within } from '../../base/clock.ts';
+import { TIME } from '../../formats/row.ts';
 import type { FillingRule } from '../rules/rules.ts';
 import { Ageing } from './ageing.ts';
 import { ColumnTimes, TIMES_TABLE } from './column-times.ts';
@@ -150,7 +151,9 @@ export class Tables {
       server === null
         ? this.threads.writerOf(settings)
         : new TableWriter((await serverOpener(server))(settings, clock), settings, () => clock.mono());
-    return key?.length ? new ColumnTimes(name, key, { ...memory, writer }) : writer;
+    // With the time in its key, a row competes with no other.
+    const competes = key?.length && !key.some((column) => column.toLowerCase() === TIME);
+    return competes ? new ColumnTimes(name, key, { ...memory, writer }) : writer;
   }
 }
 
