@@ -385,11 +385,11 @@ test('a topic that is first retained later is so at the box, where the flag is k
     expect([box.values.box, payloads(box.got)]).toEqual([['down/new 1'], ['1']]);
   }));
 
-test('a remote that has once kept the flag is not asked again, so no live value is taken for an answer', () =>
+test('once a remote has kept the flag, no live value is taken for an answer', () =>
   started(MOSQUITTO, `proto_ver = 4, ${DOWN}`, async (box) => {
-    const sent = ['off', 'auto'].map((payload): Sent => ({ topic: 'down/mode', payload, qos: 1, retain: true }));
-    // Until then, a value may be a late answer to the subscription.
+    // Until then, a first value may be a late answer to the subscription.
     await box.run(60_000);
+    const sent: Sent[] = [{ topic: 'down/mode', payload: 'auto', qos: 1, retain: true }];
     for (let n = 0; n < 20; n++)
       sent.push(
         { topic: 'down/mode', payload: 'reboot', qos: 1 },
@@ -399,5 +399,5 @@ test('a remote that has once kept the flag is not asked again, so no live value 
       box.remote.publish(message);
       await box.run(300);
     }
-    expect([payloads(box.got), box.remote.counts.subscribe]).toEqual([payloads(sent), 1]);
+    expect(payloads(box.got)).toEqual(payloads(sent));
   }));

@@ -117,7 +117,6 @@ export class Retainer {
     asked: RetainOptions,
     isStripped: boolean,
   ): void {
-    if (!isStripped && this.values.hasKeptFlag) return;
     const held = client.retainedAt?.(topic) ?? null;
     const hasValue = held !== null || this.values.hasValue(from.topic);
     if (hasValue) this.values.doubted(from, topic, held);

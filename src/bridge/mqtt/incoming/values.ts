@@ -115,9 +115,11 @@ export class RemoteValues {
   /** The session may still hold messages from which the subscriptions of an older version have stripped RETAIN. */
   hasStrippedLeft = false;
   /**
-   * A live message has come with RETAIN on this connection, so the remote strips none, whatever the terms leave open.
+   * A live message has come with RETAIN on this connection, so a plain one is not taken for a value. The bridge still
+   * asks, since a remote may keep the flag on some messages only. NanoMQ does so at QoS 0, which therefore shows
+   * nothing.
    */
-  hasKeptFlag = false;
+  private hasKeptFlag = false;
   /** Whether the connection resumes an implied session, and whether all its rules then fetch their values. */
   private resumption: { readonly fetches: boolean } | null = null;
   /** While a fetch is not complete: when its last value came, and when any message did. */
@@ -281,7 +283,8 @@ export class RemoteValues {
     const isFetched = this.fetchesOf(filter, topic).some(
       (one) => one.cause === 'connect' && !one.isOver && awaits(one),
     );
-    const wasSeen = (): boolean => this.pending !== null && memory?.digests.includes(digestOf(publication)) === true;
+    const seen = this.hasKeptFlag ? memory?.digests.slice(0, Number(memory.hasValue)) : memory?.digests;
+    const wasSeen = (): boolean => this.pending !== null && seen?.includes(digestOf(publication)) === true;
     if (isFetched) return memory?.doubt && wasSeen() ? 'known' : 'fetched';
     if (retainFlag === 'stripped' && quiet.some(({ cause }) => cause === 'doubt')) return 'known';
     // If the value was cleared just before a change, the copy is out of date, and no answer will come.
@@ -300,8 +303,8 @@ export class RemoteValues {
     const memory = this.of(topic);
     const running = this.fetchesOf(null, topic);
     // A late answer would be the first of its topic in that fetch, or a copy of the last one.
-    const isFollowing = running.every((fetch) => memory.served.some(([one]) => one === fetch));
-    this.hasKeptFlag ||= this.isComplete && isFollowing && !publication.dup && !isHeld(publication, held);
+    const isLive = this.isComplete && running.every((fetch) => memory.served.some(([one]) => one === fetch));
+    this.hasKeptFlag ||= isLive && publication.qos > 0 && !publication.dup && !isHeld(publication, held);
     const answered = kind === 'fetched' ? this.fetchesOf(filter, topic) : [];
     if (kind === 'known') answered.push(...running);
     else memory.digests = [digestOf(publication)];
