@@ -52,7 +52,9 @@ export class QueueCapacity implements RoomFigures {
   private delivered = -1;
   /** heldBytes() when that count was first seen. */
   private heldThen = 0;
-  /** The highest priority whose entries may be dropped for that. */
+  /** What the share allowed when the running eviction began; 0 if another bound has caused it. */
+  private sharedBytes = 0;
+  /** The highest priority whose entries may be dropped in it. */
   private evictUpTo = 0;
   /**
    * The `weight` from which growth during a disk fault is measured: the last one before the fault, or the lowest since.
@@ -341,12 +343,15 @@ export class QueueCapacity implements RoomFigures {
   /**
    * Sets how far evict() must shrink the queue for a new entry. At a configured limit, it just makes room. Past its
    * share, the queue gives up twice what it takes. If it only kept its size, the store would still fill up as other
-   * queues grow, or as its own messages come to take more room on disk.
+   * queues grow, or as its own messages come to take more room on disk. But a burst can go on while the oldest entries
+   * are read, and must not cost more than the share demands.
    */
   planEviction({ priority }: Lane, size: number): void {
     const planned = this.evictTo >= 0;
     const shrinks = !this.exceeds(1, size, this.maxBytes);
-    if (shrinks) this.evictTo = Math.max(size, (planned ? this.evictTo : this.usedBytes) - size);
+    if (!planned) this.sharedBytes = this.pastShare ? this.usedBytes + leftInShare(this) : 0;
+    const leastBytes = planned ? Math.min(this.evictTo, this.sharedBytes) : 0;
+    if (shrinks) this.evictTo = Math.max(size, leastBytes, (planned ? this.evictTo : this.usedBytes) - size);
     else if (!planned) this.evictTo = this.pastShare ? Math.min(this.maxBytes, this.usedBytes) : this.maxBytes;
     this.evictUpTo = shrinks ? Math.max(priority, planned ? this.evictUpTo : 0) : Number.POSITIVE_INFINITY;
   }

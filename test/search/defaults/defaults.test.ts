@@ -62,6 +62,15 @@ test('an outage gets the room of an abandoned session, and what that loses is co
   expect([outcome.complaints, outcome.excused > 0]).toEqual([[], true]);
 });
 
+test('a burst that outruns the dropping of old messages costs an uplink no more than its excess', async () => {
+  const steps: Scene['steps'] = [
+    { kind: 'leave', receiver: 'uplink' },
+    { kind: 'burst', source: 'box', count: 16_000, bytes: 1000 },
+  ];
+  const outcome = await play(program, { hasStore: true, roomBytes: 16 * 1024 * 1024, receivers: ['uplink'], steps });
+  expect([outcome.complaints, outcome.excused > 0]).toEqual([[], true]);
+});
+
 test('the judge excuses only the oldest messages of an uplink that exceed its share', () => {
   const uplink = new Account('uplink', true);
   for (let n = 1; n <= 20; n++) uplink.owe(`a-${n}`, 1000 - 150, false);

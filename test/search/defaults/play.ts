@@ -12,6 +12,8 @@ import { MAKE_SOURCE, publishAll, type Source } from './sources.ts';
 /** Longer than a receiver's pause between two attempts. */
 const PATIENCE_MS = 45_000;
 const QUIET_MS = 1000;
+/** A queue counts the loop mark of a bridge with the size that a User Property has in memory. */
+const MARK_BYTES = 300;
 /** The reasons under which the gateway counts what has found no room. */
 const NO_ROOM = ['queue-full', 'evicted', 'store-full'];
 /** A full store also counts each time that it refuses a box, which then sends the message again. */
@@ -144,10 +146,11 @@ class Stage {
       parties.map(({ account }) => account),
     );
     const ids = Array.from({ length: count }, () => `${source}-${++this.sent}`);
+    const counted = bytes + (source === 'box' || source === 'remote' ? MARK_BYTES : 0);
     const uplink = this.scene.hasStore ? this.parties.get('uplink')?.account : undefined;
     for (const [kind, { end, account, state }] of this.parties)
       if (!HOLDERS.some((holder) => holder === kind) && (state !== 'away' || end.isVolatile !== true))
-        for (const [i, id] of ids.entries()) account.owe(id, bytes, i >= fitting && account !== uplink);
+        for (const [i, id] of ids.entries()) account.owe(id, counted, i >= fitting && account !== uplink);
     // With a store, only the subscriber without a session keeps its messages in memory.
     const stored = parties.filter(({ end, account }) => account !== uplink && end.isVolatile !== true);
     if (uplink !== undefined)
