@@ -227,6 +227,16 @@ it.each([
   expect(new ShiftCalendar({ minutes, zone }).boundsOf(Date.parse(time))).toEqual([start, end].map(Date.parse));
 });
 
+it('finds the shift of a time at its bounds, whichever time was asked for before', () => {
+  vi.stubEnv('TZ', 'UTC');
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const [six, fourteen] = ['2026-01-05T06:00Z', '2026-01-05T14:00Z'].map(Date.parse);
+  const calendar = new ShiftCalendar({ minutes: [360, 840], zone: 'UTC' });
+  const times = [six, fourteen - 1, fourteen, fourteen - 1, six];
+  expect(times.map((ms) => calendar.boundsOf(ms)[0])).toEqual([six, six, fourteen, six, six]);
+  expect(calendar.boundsOf(six - 1)[1]).toBe(six);
+});
+
 it('refuses "*" for an SQL table, in the file and at run time, and shows each', async () => {
   const table = 'tables.t.path = "{dir}/rows.db"';
   const plant = await Plant.with(table);

@@ -1,5 +1,8 @@
 // Tables in a real MariaDB.
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { openMysql } from '../../../src/addons/tables/mysql.ts';
+import { systemClock } from '../../../src/base/clock.ts';
+import { loadConfig } from '../../../src/config/load.ts';
 import { Authority } from '../../harness/certificates.ts';
 import { hasMariadb } from '../../harness/mariadb.ts';
 import { until } from '../../harness/wait.ts';
@@ -69,6 +72,24 @@ describe.skipIf(!hasMariadb)('a table (needs mariadb)', () => {
     ]);
     expect(await rig.written('folded', 'n')).toEqual([1, 4]);
     expect(await bench.reasons('folded')).toEqual(Array(2).fill(expect.stringContaining('another key')));
+  });
+
+  it('looks up keys as far as the server takes them, and takes no failure for a missing row', async () => {
+    const { db } = rig;
+    await db.sql('CREATE TABLE western (d VARCHAR(20) CHARACTER SET latin1 PRIMARY KEY)');
+    await db.sql("INSERT INTO western VALUES ('a')");
+    const text = tableConf('western', db.keys());
+    const table = openMysql(loadConfig({ text: { text, dialect: 'hocon' } }).config.tables[0], systemClock);
+    onTestFinished(() => table.close());
+    const key = [{ name: 'd', kind: 'text' }] as const;
+    const beside = (other: string) => table.lookUp(key, [['a'], [other]], key);
+    // The server's limit, less the head of the request, the heads of two values, and the first value.
+    const longest = 1024 * 1024 - 1024 - 2 * 32 - 1;
+    expect(await beside('x'.repeat(longest))).toEqual([['a']]);
+    expect(await beside('x'.repeat(longest + 1))).toEqual([]);
+    expect(await beside('泵')).toEqual([]);
+    await db.sql('DROP TABLE western');
+    await expect(beside('b')).rejects.toThrow('western');
   });
 
   /** Lets a table with `ssl` fail three times, and returns how many handshakes the server saw broken off. */
