@@ -141,7 +141,7 @@ async function story(
 
   await hosts.unplug('far link');
   let log = '';
-  const startMs = performance.now();
+  let startMs = performance.now();
   for (let n = 0; n < READINGS; n++) {
     device.publish('reading', String(n), qos, EXPIRY_SECONDS[one.expiry]);
     if (n % READINGS_A_SECOND === 0) device.publish('alarm', String(n), 1);
@@ -154,6 +154,8 @@ async function story(
       await gateway.start();
       await until(() => sender.connected && siren.connected, 'the clients are back');
     }
+    // The judge reads an age from a number, so the later readings must not catch up after a slow restart.
+    startMs = performance.now() - ((n + 1) * 1000) / READINGS_A_SECOND;
   }
   const isPlainPub = kind === 'pub' && one.keeps === 'no spool' && one.overflow !== 'block';
   await poll(() => alarms.size === SECONDS, mayMakeWait(one) ? { patienceMs: 1000 } : PATIENCE);
