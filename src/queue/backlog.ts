@@ -35,11 +35,13 @@ export class QueueBacklog implements BacklogOwner<Entry> {
 
   /** Returns false if the entry was dropped at once. */
   push(entry: Entry, label: FlowLabel, shedding: Shedding, memory: BacklogMemory): boolean {
-    const { maxBytes, burstBytes = 0, dropsNewest, reason } = shedding;
+    const { maxBytes, burstBytes = 0, countsWire = false, dropsNewest, reason } = shedding;
+    const hasSpareMemory = memory.hasSpareMemory();
+    const wireBytes = countsWire && hasSpareMemory ? maxBytes : 0;
     const limits: BacklogLimits = {
-      maxBytes,
-      burstBytes,
-      hasSpareMemory: memory.hasSpareMemory(),
+      maxBytes: maxBytes - wireBytes,
+      burstBytes: burstBytes + wireBytes,
+      hasSpareMemory,
       conflatedBytes: memory.conflatedBytes(),
       dropsNewest,
     };

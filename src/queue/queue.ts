@@ -157,6 +157,8 @@ export interface Shedding {
   readonly maxBytes: number;
   /** As in BacklogLimits; absent = 0. */
   readonly burstBytes?: number;
+  /** While memory is spare, entries count against `maxBytes` only with their size on the wire. */
+  readonly countsWire?: boolean;
   readonly dropsNewest: boolean;
   readonly reason: 'slow' | 'overflow';
 }

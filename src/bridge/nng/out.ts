@@ -17,6 +17,7 @@ import {
   type QueueDrop,
   type QueueLimits,
   type QueueUser,
+  type Shedding,
 } from '../../queue/queue.ts';
 import type { QueuePosition } from '../../queue/sorted.ts';
 import type { DriverSocket, PipeView } from '../../sp/sp.ts';
@@ -427,11 +428,17 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
 
   private keepInBacklog(rule: ForwardRule, from: Publication): boolean {
     const { queue } = this;
-    const { sendBuffer: maxBytes, overflow } = this.options;
+    const { sendBuffer, overflow } = this.options;
     const priority = queue.entryPriority(from.topic, rule.envelope);
     const bytes = from.payloadEnd - from.payloadStart + ENTRY_BYTES;
-    const burstBytes = this.socket?.kernelBytes;
-    const shedding = { maxBytes, burstBytes, dropsNewest: overflow === 'drop_newest', reason: 'overflow' } as const;
+    const shedding: Shedding = {
+      maxBytes: sendBuffer,
+      burstBytes: this.socket?.kernelBytes,
+      // But for the spool ahead of them, these frames would wait in a peer's queue, so they get as much room as there.
+      countsWire: this.hasSpool && overflow !== 'block' && !this.link.away,
+      dropsNewest: overflow === 'drop_newest',
+      reason: 'overflow',
+    };
     // First, since the backlog may drop it at once.
     this.transients.add({ priority, sequence: queue.lastSequence(priority) + 1 }, { rule, bytes, hold: null });
     return queue.appendToBacklog(from.message(), rule.transientEnvelope, rule.conflate, shedding);

@@ -41,6 +41,14 @@ test.each<[string, Scene]>([
     { receiver: 'uplink', steps: [burst(small('a', 1200, { qos: 1 })), burst(small('b', 20))] },
   ],
   ['a scan of 40,000 tags', { receiver: 'pub', steps: [burst(small('tag', 40_000, { topics: 40_000 }))] }],
+  [
+    'a scan of tags behind one spooled alarm',
+    {
+      receiver: 'pub',
+      keys: 'spool = 8MB, replay_rate = 0',
+      steps: [burst(pictures(6)), burst(small('alarm', 1, { qos: 1 })), burst(small('tag', 30_000, { bytes: 100 }))],
+    },
+  ],
   ['6 MB for a peer over TCP', { receiver: 'push', tcp: true, steps: [burst(pictures(60))] }],
   [
     'a picture for a remote that reads only after the stop',
@@ -76,6 +84,12 @@ test('of pictures with a topic each, the newest arrive', async () => {
   const { received } = await play(program, { receiver: 'pub', steps: [burst(pictures(200, { topics: 200 }))] });
   expect(received.slice(-35)).toEqual(Array.from({ length: 35 }, (_, i) => 165 + i));
   expect(received.length).toBeLessThan(100);
+});
+
+test('pictures behind a spooled alarm have no more room than others', async () => {
+  const steps = [burst(pictures(6)), burst(small('alarm', 1, { qos: 1 })), burst(pictures(200))];
+  const { received } = await play(program, { receiver: 'pub', keys: 'spool = 8MB, replay_rate = 0', steps });
+  expect(received.length).toBeLessThan(60);
 });
 
 test('no picture precedes its metadata', async () => {
