@@ -45,9 +45,11 @@ async function work(left: Iterable<number>): Promise<void> {
       console.log(`${played} draws from seed ${seeds[0]}: ${failed} failed`);
   }
 }
-const others = seeds.filter((seed) => !isStorm(seed)).values();
+// Behind another job's burst, a client of a storm would not leave at once, and a receiver would miss the few seconds of
+// a stop. So these have the event loop to themselves.
+const playsAlone = (seed: number): boolean => isStorm(seed) || sceneOf(seed).stop === 'reads';
+const others = seeds.filter((seed) => !playsAlone(seed)).values();
 await Promise.all(Array.from({ length: Number(values.jobs) }, () => work(others)));
-// A storm needs this event loop to itself. Behind another job's burst, a client would not leave at once.
-await work(seeds.filter(isStorm));
+await work(seeds.filter(playsAlone));
 for (const program of [build, ...releases.values()]) program.remove();
 process.exitCode = Math.sign(failed);
