@@ -164,10 +164,10 @@ describe.skipIf(!hasInflux)('a table (needs influxd)', () => {
       'minutes',
       [1, 2, 61].map((v) => ({ v, t: startMs + 1000 * v })),
     );
-    const [point] = await until(async () => {
-      const points = await influx.query('SELECT * FROM minutes');
-      return points.length > 0 ? points : null;
-    });
+    await until(async () => (await influx.query('SELECT * FROM minutes')).length > 0);
+    // A query can see some of a point's fields while the server is still writing the others.
+    await bench.drained('minutes');
+    const [point] = await influx.query('SELECT * FROM minutes');
     expect(point).toMatchObject({
       time: new Date(startMs).toISOString().replace('.000', ''),
       topic: 'minutes',
