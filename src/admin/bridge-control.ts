@@ -110,7 +110,7 @@ export interface ProbeRequest {
 }
 /** One step of a test. `pointer`: the document key it depends on. */
 export interface ProbeStep {
-  readonly step: 'resolve' | 'connect' | 'tls' | 'mqtt' | 'subscribe' | 'publish' | 'sp' | 'listen';
+  readonly step: 'resolve' | 'connect' | 'tls' | 'mqtt' | 'rate' | 'subscribe' | 'publish' | 'sp' | 'listen';
   readonly outcome: 'ok' | 'warning' | 'failed' | 'skipped';
   /** The subject of the step: an address, a topic filter. */
   readonly about?: string;

@@ -149,9 +149,18 @@ export interface RemoteStatus {
   readonly connects: number;
   /** When the remote last accepted it, in milliseconds since the epoch; null = never. */
   readonly connectedAt: number | null;
+  /** null unless it is connected over MQTT 5 and sends its messages singly. */
+  readonly window: RemoteWindow | null;
   /** Bytes on the wire so far. */
   readonly sentBytes: number;
   readonly receivedBytes: number;
+}
+
+/** How many unacknowledged messages the remote allows, and the rate to which that limits QoS 1. */
+export interface RemoteWindow {
+  readonly receiveMaximum: number;
+  readonly roundTripMs: number;
+  readonly messagesPerSecond: number;
 }
 
 /** The supervisor's interface to an instance of any direction. */

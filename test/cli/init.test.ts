@@ -35,6 +35,17 @@ describe('tidegate init', () => {
     expect(await check({ config: file }, fakeIo(), { env: {}, cwd: folder })).toBe(0);
   });
 
+  it.each([
+    ['nats', { 'set/#': false, 'setpoint/#': true }],
+    ['rabbitmq', { 'set/#': false, 'setpoint/#': true }],
+    ['azure-iot-hub', { 'set/cloud': false }],
+  ])('%s, which uses MQTT 3.1.1, retains setpoints and no command', async (kind, retained) => {
+    const file = path.join(folder, `retains-${kind}.conf`);
+    await run('init', kind, '-o', file);
+    const [{ subscription }] = loadConfig({ file, env: {}, cwd: folder }).config.bridges.mqtt;
+    expect(Object.fromEntries(subscription.map(({ localTopic, retain }) => [localTopic, retain]))).toEqual(retained);
+  });
+
   it('prints without -o and does not overwrite an existing file', async () => {
     const file = path.join(folder, 'own.conf');
     writeFileSync(file, '# mine\n');

@@ -466,7 +466,14 @@ describe('bridges', () => {
     for (let i = 0; i < rounds(60, 1000); i++) {
       const head = [...some(general), 'listener 1883 127.0.0.1', 'allow_anonymous true', ...some(listener)];
       const text = [...head, 'connection up', 'address a:1, b:2', 'topic x in 1', ...some(own)].join('\n');
-      expect(converted(text).load().warnings, text).toEqual([]);
+      // Only the user knows whether a topic carries commands or setpoints, which matters before MQTT 5.
+      const count = /mqttv50|retain_available/.test(text) ? 0 : (text.match(/^topic \S+ (?:in|both)/gm)?.length ?? 0);
+      const advised = Array.from({ length: count }, (_, n) => `bridges.mqtt.up.subscription[${n}].retain`);
+      const warned = converted(text).load().warnings;
+      expect(
+        warned.map(({ key }) => key),
+        text,
+      ).toEqual(advised);
     }
   });
 

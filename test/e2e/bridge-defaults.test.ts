@@ -32,10 +32,8 @@ import {
 } from '../harness/uplinks.ts';
 import { checkOut, hasCommit } from '../upgrade/checkout.ts';
 
-/**
- * With the keys for a kept session: the last release whose bridges spoke 3.1.1 by default, and the first that did not.
- */
-const RELEASES = { '08758f1a': 'clean_start = false', ade1d079: '' };
+/** With the keys for a kept session: the last release whose bridges spoke 3.1.1 by default, 2.0.0 and 3.0.0. */
+const RELEASES = { '08758f1a': 'clean_start = false', ade1d079: '', c3a1efee: '' };
 const TEN = Array.from({ length: 10 }, (_, i) => String(i));
 const hasMosquitto = programPath('mosquitto') !== null;
 
@@ -71,6 +69,16 @@ const PEERS: readonly Peer[] = [
     { name: 'nanomq', installed: hasNanomq(), version: 5, hasQos2: false, start: startNanomq } as const,
   ].filter(({ installed }) => installed),
 ];
+
+/** What a box retains over 3.1.1 after an update, a plain command, another update and a clearing; "-" is nothing. */
+const UPDATED = '2 reboot 3 -';
+/** The same for the remotes that accept the bridge bit. */
+const OLDER_COPIES: Readonly<Record<string, string>> = {
+  'our hub': '2 - 3 -',
+  aedes: '- - - -',
+  mosquitto: '2 - 3 -',
+  nanomq: '- - - -',
+};
 
 function payloads({ messages }: TestClient): string[] {
   return messages.map((text) => text.split(' ')[1]);
@@ -123,30 +131,29 @@ for (const [column, { name, installed, version, hasQos2, start }] of PEERS.entri
       },
     );
 
-    test.each(['', 'proto_ver = 4'])(
-      'with %j, a later subscriber gets the new setpoint, no command, and none once it is cleared',
-      async (key) => {
-        const topic = `setpoint/${key.length}`;
-        const far = await clientAt(remote.port);
-        await far.publish(topic, '1', true);
-        const edge = await gatewayOf(
-          bridgeConf(remote.port, `${key}\nsubscription = [{ remote_topic = "${topic}", qos = 1 }]`),
-        );
-        await expect.poll(() => retainedAt(edge.port, topic)).toEqual([`${topic} 1`]);
-        await far.publish(topic, '2', true);
-        await expect.poll(() => retainedAt(edge.port, topic)).toEqual([`${topic} 2`]);
-        const near = await clientAt(edge.port);
-        await near.subscribe(topic);
-        await far.publish(topic, 'reboot');
-        await expect.poll(() => payloads(near)).toEqual(['2', 'reboot']);
-        expect(await retainedAt(edge.port, topic)).toEqual([`${topic} 2`]);
-        await far.publish(topic, '3', true);
-        await expect.poll(() => retainedAt(edge.port, topic)).toEqual([`${topic} 3`]);
-        await far.publish(topic, '', true);
-        await expect.poll(() => retainedAt(edge.port, topic)).toEqual([]);
-        expect(payloads(near)).toEqual(['2', 'reboot', '3', '']);
-      },
-    );
+    const older = OLDER_COPIES[name] ?? UPDATED;
+    test.each([
+      ['', '', version === 5 ? '2 2 3 -' : older],
+      ['proto_ver = 4', '', older],
+      ['proto_ver = 4', 'retain = true', UPDATED],
+    ])('with %j and the rule %j, later subscribers get %j in turn', async (key, rule, right) => {
+      const topic = `setpoint/${key.length + rule.length}`;
+      const far = await clientAt(remote.port);
+      await far.publish(topic, '1', true);
+      const edge = await gatewayOf(
+        bridgeConf(remote.port, `${key}\nsubscription = [{ remote_topic = "${topic}", qos = 1, ${rule} }]`),
+      );
+      await expect.poll(() => retainedAt(edge.port, topic)).toEqual([`${topic} 1`]);
+      const near = await clientAt(edge.port);
+      await near.subscribe(topic);
+      const held: string[] = [];
+      for (const payload of ['2', 'reboot', '3', '']) {
+        await far.publish(topic, payload, payload !== 'reboot');
+        await expect.poll(() => payloads(near).at(-1)).toBe(payload);
+        held.push((await retainedAt(edge.port, topic))[0]?.split(' ')[1] ?? '-');
+      }
+      expect([held.join(' '), payloads(near)]).toEqual([right, ['1', '2', 'reboot', '3', '']]);
+    });
 
     test('with a client id, the commands of an outage arrive', async () => {
       const line = await UplinkLine.to(remote.port);
@@ -164,7 +171,7 @@ for (const [column, { name, installed, version, hasQos2, start }] of PEERS.entri
       await expect.poll(() => payloads(near)).toEqual(TEN);
     });
 
-    for (const [commit, keys] of sampled(Object.entries(RELEASES), 2, column))
+    for (const [commit, keys] of sampled(Object.entries(RELEASES), 3, column))
       test.skipIf(!hasCommit(commit))(
         `an upgrade in mid-outage loses neither readings nor commands (commit ${commit})`,
         async () => {

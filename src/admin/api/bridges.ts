@@ -101,6 +101,10 @@ const BRIDGE_STATUS = component(
         fetching: arrayOf(RULE_COUNTERS),
         queued: INT,
         connected_at: v.optional(v.nullable(INT)),
+        /** What the remote's Receive Maximum allows at QoS 1; null without MQTT 5, or with `batch`. */
+        window: v.optional(
+          v.nullable(v.object({ receive_maximum: INT, round_trip_ms: INT, messages_per_second: INT })),
+        ),
         /** On the wire. */
         sent_bytes: v.optional(INT),
         received_bytes: v.optional(INT),

@@ -37,7 +37,7 @@ const REQUEST = annotated(
 const PROBE_STEP = component(
   'ProbeStep',
   v.object({
-    step: v.picklist(['resolve', 'connect', 'tls', 'mqtt', 'subscribe', 'publish', 'sp', 'listen']),
+    step: v.picklist(['resolve', 'connect', 'tls', 'mqtt', 'rate', 'subscribe', 'publish', 'sp', 'listen']),
     outcome: v.picklist(['ok', 'warning', 'failed', 'skipped']),
     about: v.optional(TEXT),
     text: TEXT,

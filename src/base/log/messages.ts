@@ -174,7 +174,7 @@ export const MESSAGES = {
   'MQB-STALLED': 'a bridge to a remote MQTT broker makes no progress',
   'MQB-DEFERRED': 'the remote broker keeps refusing a message; others go ahead while it is retried',
   'MQB-FALLBACK': 'the remote broker refuses MQTT 5, the bridge bit, a kept session or loop marks; going on without',
-  'MQB-WINDOW': "the remote broker's Receive Maximum is too small for the line; raise it (max_inflight_messages)",
+  'MQB-WINDOW': "the remote's Receive Maximum is too small; raise its max_inflight_messages, or write proto_ver = 4",
   'QUE-DAMAGED': 'a stored block of a queue is damaged; its messages are skipped',
   'QUE-DEAD-DROPPED': 'the oldest dead letters of a queue make room: see its dead_letters, or persistence.max_size',
   'QUE-DEAD-LETTER': 'a message cannot be delivered and is moved to the dead letters',

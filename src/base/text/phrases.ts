@@ -134,6 +134,9 @@ export const PHRASES = {
   untestedStored: "not tested: the broker has given this test the bridge's stored session, which must not change",
   noStoredSession: 'the broker is full or unavailable, and refuses the stored session that a test must ask for',
   untestedLogin: 'not tested: a running gateway cannot be asked, and a second login may disconnect its bridge',
+  windowRate:
+    'at most {n} messages a second at QoS 1, since the broker allows {count} for each round trip of {ms} ms; ' +
+    'for more, raise its Receive Maximum (max_inflight_messages in mosquitto), or write proto_ver = 4',
   bridgeConnected: 'the bridge is connected with these settings, so the test does not log in',
   bridgeSubscribed: 'granted when the bridge subscribed; a test with a message asks the broker again',
   bridgeOnFallback: 'the bridge could not use this server when it connected, and runs on a later one',

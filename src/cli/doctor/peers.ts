@@ -53,6 +53,7 @@ const ADVICE: Readonly<Record<ProbeStep['step'], string>> = {
   connect: 'start the other side, correct host and port, or open the firewall',
   tls: 'set ca or cacertfile to the CA certificate, and servername to the name of the server',
   mqtt: 'correct user name, password, client id or version',
+  rate: 'raise the Receive Maximum of the remote broker',
   subscribe: 'let the user of the bridge subscribe at the remote broker',
   publish: 'let the user of the bridge publish at the remote broker',
   sp: 'the other side must use the protocol that matches this bridge type',
@@ -67,7 +68,15 @@ const UNTESTED_ADVICE: Readonly<Partial<Record<NonNullable<ProbeStep['spared']>,
   'stored-session': 'start or restart the gateway with this file, and run doctor again once the bridge is connected',
 };
 
+/** The rate has a line of its own, whatever the other steps have found. */
 function findingsOf(key: string, options: BridgeOptions, steps: readonly ProbeStep[]): Finding[] {
+  const rates = new Findings('peers');
+  for (const { step, text } of steps) if (step === 'rate') rates.ok(`${key}: ${text}`);
+  const others = steps.filter(({ step }) => step !== 'rate');
+  return [...reachOf(key, options, others), ...rates.list];
+}
+
+function reachOf(key: string, options: BridgeOptions, steps: readonly ProbeStep[]): Finding[] {
   const found = new Findings('peers');
   for (const { step, outcome, about, text, spared } of steps) {
     const words = `${key}: ${step}${about === undefined ? '' : ` ${about}`}: ${text}`;

@@ -4,6 +4,8 @@
 import type { JsonObject } from '../../admin/admin.ts';
 import { wantedBlock } from '../../admin/api/bridge-document.ts';
 import type { BridgeStatusJson } from '../../admin/api/bridges.ts';
+import type { RemoteWindow } from '../../bridge/bridge.ts';
+import { remoteWindow } from '../../bridge/mqtt/line/window-watch.ts';
 import type { Loaded, Tree } from '../../config/config.ts';
 import { documentOf, readMqttBridge } from '../../config/documents.ts';
 import { valueAt } from '../../config/keep.ts';
@@ -41,7 +43,7 @@ async function uplinksOf(client: CtlClient, { tree }: Loaded): Promise<ExistingU
     const withOurs = readMqttBridge(row.name, document, isTree(own) ? own : null);
     const read = withOurs.ok ? withOurs : readMqttBridge(row.name, document, null);
     if (!read.ok) throw new Error(read.problems[0].message);
-    const remote = row.remote && { ...row.remote, connectedAt: row.remote.connected_at };
+    const remote = row.remote && { ...row.remote, connectedAt: row.remote.connected_at, window: windowIn(row) };
     const uplink = existingUplink(mqttBridgeOptions(read.value), { ...row, clientId: row.effective_clientid, remote });
     const isInDoubt = uplink.link !== null && isTree(own) && JSON.stringify(document).includes('***');
     const differs = isInDoubt && (await wouldChange(client, row.name, documentOf('mqtt', read.tree)));
@@ -56,6 +58,10 @@ async function wouldChange(client: CtlClient, name: string, document: Tree): Pro
   if (node.degraded === undefined) throw new Error('this version would take a dry run for a change');
   const { data } = await client.call('PUT /mqtt/bridges/{name}', { name, dry_run: true, body: document as JsonObject });
   return data?.restarts?.length !== 0;
+}
+
+function windowIn({ remote }: BridgeStatusJson): RemoteWindow | null {
+  return remote?.window ? remoteWindow(remote.window.receive_maximum, remote.window.round_trip_ms) : null;
 }
 
 /** A row has the bridge's status beside its keys. */

@@ -453,6 +453,16 @@ const RULES = `
   forwards     = [ { local_topic = "sensor/#", remote_topic = "plants/edge-1/sensor/#", qos = 1 } ]
   subscription = [ { remote_topic = "plants/edge-1/set/#", local_topic = "set/#", qos = 1 } ]`;
 
+const RULES_WITHOUT_FLAG = `
+  forwards = [ { local_topic = "sensor/#", remote_topic = "plants/edge-1/sensor/#", qos = 1 } ]
+  # MQTT 3.1.1 does not say whether a live message was retained, so each rule does.
+  subscription = [
+    # A command is not retained, or a device would carry it out again whenever it subscribes.
+    { remote_topic = "plants/edge-1/set/#", local_topic = "set/#", qos = 1, retain = false }
+    # The last value of a setpoint is retained for the devices that subscribe later.
+    { remote_topic = "plants/edge-1/setpoint/#", local_topic = "setpoint/#", qos = 1, retain = true }
+  ]`;
+
 const CERTIFICATE = `
   ssl {
     # The certificate and key of this gateway: remove the # once they are there.
@@ -490,7 +500,10 @@ ${CERTIFICATE}${RULES}`,
 
   # Messages arrive as telemetry, with their local topic in the property "topic".
   forwards     = [ { local_topic = "sensor/#", qos = 1 } ]
-  subscription = [ { remote_topic = "devices/edge-1/messages/devicebound/#", local_topic = "set/cloud", qos = 1 } ]`,
+  # Messages from the cloud are commands, so none is retained.
+  subscription = [
+    { remote_topic = "devices/edge-1/messages/devicebound/#", local_topic = "set/cloud", qos = 1, retain = false }
+  ]`,
     todo: 'server, the device id in clientid and subscription, sas; AZURE_DEVICE_KEY in the environment',
   },
   'azure-event-grid': {
@@ -505,13 +518,13 @@ ${CERTIFICATE}${RULES}`,
   rabbitmq: {
     name: 'RabbitMQ',
     server: 'tls+mqtt-tcp://rabbitmq.example.org:8883',
-    keys: `  clientid = "edge-1"${LOGIN}${RULES}`,
+    keys: `  clientid = "edge-1"${LOGIN}${RULES_WITHOUT_FLAG}`,
     todo: 'server, clientid, topics; CENTRAL_USER and CENTRAL_PASSWORD in the environment',
   },
   nats: {
     name: 'NATS',
     server: 'tls+mqtt-tcp://nats.example.org:8883',
-    keys: `  clientid = "edge-1"${LOGIN}${RULES}`,
+    keys: `  clientid = "edge-1"${LOGIN}${RULES_WITHOUT_FLAG}`,
     todo: 'server, clientid, topics; CENTRAL_USER and CENTRAL_PASSWORD in the environment',
   },
 } satisfies Record<string, Uplink>;

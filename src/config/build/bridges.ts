@@ -367,6 +367,7 @@ export function buildMqttBridge(name: string, block: MqttKeys, sink: Sink): Mqtt
     else if (parsed.kind === 'quic') sink.doubt(block, 'hybrid_servers', `${maskUrl(other)}: QUIC is not supported`);
   }
   checkRemoteTopics(block, sink);
+  if (block.enable) checkSubscriptions(block, sink);
   const { will, ssl: _, forwards, subscription, ...own } = effective(MQTT_BRIDGE, block);
   const wouldKeep = sink.member(block, 'clientid') !== undefined && subscription.some(({ qos }) => qos > 0);
   if (
@@ -392,6 +393,30 @@ export function buildMqttBridge(name: string, block: MqttKeys, sink: Sink): Mqtt
     hybridServers: own.hybridBridging ? own.hybridServers : [],
     source: sink.at(block),
   };
+}
+
+/** Names the keys of a subscription whose defaults can lose a command or a value. */
+function checkSubscriptions(block: MqttKeys, sink: Sink): void {
+  const { proto_ver: version, clientid, conn_properties: properties } = block;
+  const hasExpiry =
+    properties.session_expiry_interval === null ? clientid !== null : properties.session_expiry_interval > 0;
+  const keepsSession = !block.clean_start && (version !== 5 || hasExpiry);
+  for (const rule of block.subscription) {
+    if (keepsSession && !sink.written(rule, 'qos'))
+      sink.doubt(
+        rule,
+        'qos',
+        'is not set, so commands that come while the bridge is away are lost, although the remote keeps its session; ' +
+          'write qos = 1 to get them, or 0',
+      );
+    if ((version ?? 5) < 5 && rule.retain === null)
+      sink.doubt(
+        rule,
+        'retain',
+        'is not set, and before MQTT 5 a remote may not say whether a message was retained; ' +
+          'write retain = false for commands, or true for setpoints',
+      );
+  }
 }
 
 function mqttWill({ properties, ...will }: WillKeys): NonNullable<MqttBridgeConfig['will']> {

@@ -11,6 +11,7 @@ export const MOSQUITTO_CHOICES: readonly string[] = [
   'Versions below TLS 1.2 are not supported, and RSA key exchange and CBC are off unless ciphers enables them.',
   'A bridge sends retained messages and its state once; mosquitto may repeat them for each attempt to connect.',
   'A bridge takes only what its topic lines match; mosquitto publishes whatever the remote broker sends.',
+  'Before MQTT 5, a message without RETAIN removes the value that a bridge has fetched; proto_ver = 5 keeps it.',
   'If a connection breaks amid QoS 2 messages, a bridge may repeat QoS 1 messages that were acknowledged.',
   'Values below $SYS are those of this gateway.',
   'The total queued for all clients is limited (mqtt.memory_budget); mosquitto has only per-client limits.',

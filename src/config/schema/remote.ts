@@ -100,7 +100,12 @@ export const MQTT_SUBSCRIPTION = block(
       when: ALWAYS,
     }),
     qos: QOS('QoS of the subscription.'),
-    retain: flag({ default: null, text: 'RETAIN flag; absent = as received.', example: false, when: ALWAYS }),
+    retain: flag({
+      default: null,
+      text: 'RETAIN flag; absent = as received. Before MQTT 5, write false for commands and true for setpoints.',
+      example: false,
+      when: ALWAYS,
+    }),
     stored: flag({
       default: null,
       text:

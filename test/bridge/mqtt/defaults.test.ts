@@ -8,7 +8,7 @@ import { encodePublish } from '../../../src/mqtt/codec/publish.ts';
 import { PINGREQ, PINGRESP, PUBACK, PUBLISH } from '../../../src/mqtt/packet-type.ts';
 import { NOT_AUTHORIZED } from '../../../src/mqtt/reason.ts';
 import { TestClient } from '../../harness/client.ts';
-import { config } from '../../harness/config-files.ts';
+import { config, load } from '../../harness/config-files.ts';
 import { tempFolder } from '../../harness/folders.ts';
 import {
   MqttBench,
@@ -39,6 +39,25 @@ test.each([
 ])('with a clientid and %s, clean start is %s', (keys, clean, implied) => {
   const [bridge] = config(`bridges.mqtt.up { server = "mqtt-tcp://a:1", clientid = a, ${keys} }`).bridges.mqtt;
   expect([bridge.cleanStart, bridge.impliedSession]).toEqual([clean, implied]);
+});
+
+test.each([
+  ['clientid = a', '', ['qos']],
+  ['clean_start = false', '', ['qos']],
+  ['clientid = a', 'qos = 0', []],
+  ['clientid = a, clean_start = true', '', []],
+  ['clientid = a, enable = false, proto_ver = 4', '', []],
+  ['clientid = a, proto_ver = 5, conn_properties.session_expiry_interval = 0', '', []],
+  ['', '', []],
+  ['proto_ver = 3', '', ['retain']],
+  ['proto_ver = 4, clientid = a', '', ['qos', 'retain']],
+  ['preset = nats', 'qos = 1', ['retain']],
+  ['preset = rabbitmq', 'qos = 1, retain = false', []],
+  ['preset = rabbitmq, proto_ver = 5', 'qos = 1', []],
+])('with %j and the rule %j, check advises %j', (keys, rule, advised) => {
+  const bridge = `server = "mqtt-tcp://a:1", subscription = [{ remote_topic = a, ${rule} }], ${keys}`;
+  const named = load(`bridges.mqtt.up { ${bridge} }`).warnings.filter(({ key }) => key.includes('subscription'));
+  expect(named.map(({ key }) => key)).toEqual(advised.map((key) => `bridges.mqtt.up.subscription[0].${key}`));
 });
 
 test('no message overtakes one for which a hub had no room', async () => {
@@ -146,12 +165,11 @@ test.each([
 });
 
 /** A remote like mosquitto, 100 ms away, that denies the topics below "denied". */
-function distant(b: MqttBench, takesOlder = true): { versions: number[]; taken: string[] } {
+function distant(b: MqttBench): { versions: number[]; taken: string[] } {
   const seen = { versions: [] as number[], taken: [] as string[] };
   const later = (then: () => void): void => void b.clock.after(100, then);
   b.onCall = (call: RemoteCall) => {
-    const isRefused = call.version < 5 && !takesOlder;
-    if (!isRefused) seen.versions.push(call.version);
+    seen.versions.push(call.version);
     call.script = (packet) => {
       if (packet.type === PINGREQ) later(() => call.send(encodePacket(call.version, { type: PINGRESP })));
       if (packet.type !== PUBLISH) return;
@@ -160,7 +178,7 @@ function distant(b: MqttBench, takesOlder = true): { versions: number[]; taken: 
       if (!isDenied) seen.taken.push(payload);
       if (qos > 0) later(() => call.ack(PUBACK, packetId, isDenied ? NOT_AUTHORIZED : 0));
     };
-    later(() => call.accept(call.version === 5 ? { receiveMaximum: 20 } : null, false, isRefused ? 5 : 0));
+    later(() => call.accept(call.version === 5 ? { receiveMaximum: 20 } : null));
   };
   return seen;
 }
@@ -180,51 +198,18 @@ async function stream(b: MqttBench, perSecond: number): Promise<string[]> {
 
 const ALL = { forwards: [mqttForward('#')] };
 
-test('a Receive Maximum that is too small makes the bridge use 3.1.1 until the traffic is light', async () => {
-  const b = bench(ALL);
-  const { versions, taken } = distant(b);
-  await b.run(500);
-  const sent = await stream(b, 400);
-  await b.run(200);
-  expect([versions, taken]).toEqual([[5, 4], sent]);
-  expect(b.lines.map(({ id }) => id).filter((id) => /WINDOW|FALLBACK/.test(id))).toEqual(['MQB-WINDOW']);
-  await b.run(800_000, 250);
-  expect(versions).toEqual([5, 4, 5]);
-});
-
 test.each([
   ['the window suffices', {}, 100],
+  ['the window is too small', {}, 400],
   ['proto_ver is written', { protoVer: 5 }, 400],
-  [
-    'a rule has an option of MQTT 5',
-    { cleanStart: false, subscription: [mqttSubscription('a', '', { retainHandling: 2 })] },
-    400,
-  ],
 ] as const)('the bridge stays with MQTT 5 if %s', async (_, options, perSecond) => {
   const b = bench({ ...ALL, ...options });
-  const { versions } = distant(b);
+  const { versions, taken } = distant(b);
   await b.run(3000);
-  await stream(b, perSecond);
-  expect([versions, b.lines.filter(({ id }) => id === 'MQB-WINDOW').length]).toEqual([[5], Number(perSecond > 200)]);
-});
-
-test('a clean session that has gained a subscription in a fast drain does not reconnect just to return', async () => {
-  const b = bench(ALL);
-  const { versions } = distant(b);
-  await b.run(500);
-  await stream(b, 400);
-  b.bridge.change({ ...b.bridge.options, subscription: [mqttSubscription('set')] });
-  await b.run(800_000, 250);
-  expect(versions).toEqual([5, 4]);
-});
-
-test('a remote that refuses 3.1.1 gets MQTT 5 again, and is then left alone', async () => {
-  const b = bench(ALL);
-  const { versions } = distant(b, false);
-  await b.run(500);
-  await stream(b, 400);
-  await stream(b, 400);
-  expect([versions, b.bridge.status().state]).toEqual([[5, 5], 'connected']);
+  const sent = await stream(b, perSecond);
+  await b.run(10_000);
+  expect([versions, taken]).toEqual([[5], sent]);
+  expect(b.lines.filter(({ id }) => id === 'MQB-WINDOW').length).toBe(Number(perSecond > 200));
 });
 
 test('denied topics do not delay an alarm, and are kept', async () => {

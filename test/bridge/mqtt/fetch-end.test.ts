@@ -12,7 +12,7 @@ test.each([
 ])('three seconds in which %s', (_, stepMs, isBehind, kind) => {
   const clock = new FakeClock();
   const values = new RemoteValues(clock);
-  values.subscribing('a', 0, 'connect');
+  values.subscribing('a', 0);
   values.answered('a', true);
   for (let ms = 0; ms <= 3000; ms += stepMs) {
     if (isBehind) values.heard();
@@ -21,7 +21,5 @@ test.each([
   }
   const value = new Publication(CLIENT);
   value.load(new Message('a', Buffer.from('x'), 1, true, null, 0, CLIENT));
-  expect(values.kindOf(value, { filter: 'a', localTopic: 'a', retainFlag: 'exact', fetchesNothing: false }, null)).toBe(
-    kind,
-  );
+  expect(values.kindOf(value, { filter: 'a', localTopic: 'a', retainFlag: 'exact', fetchesNothing: false })).toBe(kind);
 });

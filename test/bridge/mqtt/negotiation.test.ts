@@ -72,13 +72,42 @@ test('whenever an outage of closed connections ends, a remote of MQTT 5 is used 
   );
 });
 
+test.each(['closed', 'refused', 'version'] as const)(
+  'once a kept session has worked, no clean one is tried while commands may wait (attempts end as %s)',
+  (end) => {
+    const options = mqttOptions({ protoVer: null, cleanStart: false, impliedSession: true });
+    const triedAfter = (mayWait: boolean): boolean[] => {
+      const accepted = { kind: 'accepted', present: false, isOurs: true, nowMs: 0 } as const;
+      let state = step(step(firstOpening(options, null, true), accepted), { kind: 'lost' });
+      const cleanStarts = new Set<boolean>();
+      for (let attempt = 0; attempt < 200; attempt++) {
+        state = step(state, { kind: 'failed', end, mayWait });
+        cleanStarts.add(state.forms[state.index].cleanStart);
+      }
+      return [...cleanStarts];
+    };
+    expect([triedAfter(true), triedAfter(false)]).toEqual([[false], [false, true]]);
+  },
+);
+
+test('a remote that closes on MQTT 5 and on the bridge bit is connected after a trial and a second round', () => {
+  let state = firstOpening(mqttOptions({ protoVer: null, noLocalV4: true }), null, true);
+  const phases = new Set<string>();
+  while (state.phase !== 'open') {
+    phases.add(`${state.phase} ${state.index}`);
+    const accepted = { kind: 'accepted', present: false, isOurs: true, nowMs: 0 } as const;
+    state = step(state, state.index === 2 ? accepted : { kind: 'failed', end: 'closed', mayWait: false });
+  }
+  expect([...phases]).toEqual(['asking 0', 'trial 1', 'trial 2', 'confirming 2']);
+});
+
 test.each([
   ['closes', (call: RemoteCall) => call.drop()],
   ['refuses the version', (call: RemoteCall) => call.send(Buffer.from([0x20, 2, 0, 1]))],
   ['refuses in the old form', (call: RemoteCall) => call.send(Buffer.from([0x20, 2, 0, 2]))],
   ['refuses the retained will', (call: RemoteCall) => call.accept(null, false, 0x9a)],
   ['is silent', () => {}],
-])('a remote that %s on MQTT 5 gets 3.1.1, and is asked again only a day later', async (_, refuse) => {
+])('a remote that %s on MQTT 5 gets 3.1.1, and is asked again only at a connect a day later', async (_, refuse) => {
   const b = bench({ cancelTimeoutMs: 500 });
   const calls: RemoteCall[] = [];
   let isUpgraded = false;
@@ -99,6 +128,9 @@ test.each([
   expect(calls.map(({ version }) => version)).toEqual([4]);
   b.clock.setWall(b.clock.now() + DAY_MS);
   await b.run(2000);
+  expect(calls.length).toBe(1);
+  calls[0].drop();
+  await b.run(4000);
   expect([b.bridge.status().state, calls.at(-1)?.version]).toEqual(['connected', 5]);
 });
 

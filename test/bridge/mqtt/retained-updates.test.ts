@@ -14,9 +14,6 @@ async function fetched(bridge: string, rule: string, first: boolean, second: boo
   await near.subscribe('set/limit');
   await plant.publish('set/limit', '7400', second);
   await expect.poll(() => near.messages.at(-1)).toBe('set/limit 7400 1');
-  // Where the flag is stripped, the copy follows once the remote has been asked again.
-  if (second && !rule.includes('retain = false'))
-    await expect.poll(() => retainedAt(edge.port, 'set/#')).toEqual(['set/limit 7400']);
   return retainedAt(edge.port, 'set/#');
 }
 
@@ -31,8 +28,12 @@ test.each([
   expect(await fetched(bridge, rule, false, false)).toEqual([]);
 });
 
-test.each(['', 'proto_ver = 4'])('with %j, a message without RETAIN leaves the value alone', async (bridge) => {
-  expect(await fetched(bridge, '', true, false)).toEqual(['set/limit 0']);
+test.each([
+  ['', ['set/limit 0']],
+  ['proto_ver = 4', []],
+  ['proto_ver = 4, no_local_v4 = false', ['set/limit 7400']],
+])('with %j, a message without RETAIN leaves %j', async (bridge, left) => {
+  expect(await fetched(bridge, '', true, false)).toEqual(left);
 });
 
 test('a rule with retain = false stores nothing', async () => {

@@ -94,6 +94,27 @@ test('it finds a wrong password in a file, the environment and --set, and says t
   expect((await examine('kill.conf'))[0]).not.toBe('ok');
 });
 
+test("it states the rate that the remote's window allows, before the start and beside the running bridge", async () => {
+  const narrow = await testGateway('listeners.tcp.bind = "127.0.0.1:0", mqtt.max_awaiting_rel = 20');
+  const own = { TIDEGATE_RUN: tempFolder() };
+  const conf = `listeners.tcp.bind = "127.0.0.1:0", log.level = info
+    bridges.mqtt.central { server = "mqtt-tcp://127.0.0.1:${narrow.port}", forwards = [{ local_topic = up }] }`;
+  const box = new KillGateway(program, conf, { env: own });
+  onTestFinished(() => box.remove().then(narrow.stop));
+  const expectRate = async (how: string): Promise<void> => {
+    const io = fakeIo();
+    await doctor({ config: path.join(box.folder, 'kill.conf'), json: true }, io, { env: own, cwd: box.folder });
+    const rate = /at most (\d+) messages a second.*? allows 20 for each round trip of (\d+) ms.*?proto_ver = 4/;
+    const [, perSecond, ms] = rate.exec(io.stdout.text()) ?? [];
+    expect([io.stdout.text(), Number(perSecond)]).toEqual([expect.stringContaining(how), Math.ceil(20_000 / +ms)]);
+    expect(Number(ms)).toBeGreaterThan(0);
+  };
+  await expectRate('central: reached');
+  await box.start();
+  await until(() => /MQB-STATE.*connected/.test(box.log));
+  await expectRate('central: is connected');
+});
+
 test('it names the filters that it cannot test in a stored session, and its advice finds the denied one', async () => {
   const strict = await testGateway(`listeners.tcp { bind = "127.0.0.1:0", use_username_as_clientid = true }
     auth { password { plant = pw-plant, backend = pw-backend }

@@ -64,6 +64,7 @@ describe('a bridge to a remote broker', () => {
       'connect warning',
       'connect ok',
       'mqtt ok',
+      'rate ok',
       'publish skipped',
     ]);
     expect(await through('mqtt-tcp://127.0.0.1:2')).toMatchObject([
@@ -72,17 +73,23 @@ describe('a bridge to a remote broker', () => {
     ]);
   });
 
+  it('states a rate only where a Receive Maximum limits the messages of the bridge', async () => {
+    const unlimited: Document[] = [{ proto_ver: 4 }, { forwards: [] }, { batch: { topic: 'up/batch' } }];
+    for (const more of unlimited) expect(short(await probe(document(more)))).not.toContain('rate ok');
+  });
+
   it('reports for each filter whether it is granted', async () => {
     const steps = await probe(document());
     expect(short(steps)).toEqual([
       'connect ok',
       'mqtt ok',
+      'rate ok',
       'subscribe ok',
       'subscribe failed',
       'subscribe skipped',
       'publish skipped',
     ]);
-    expect(steps[2]).toMatchObject({ about: 'down/#', text: 'granted with QoS 1' });
+    expect(steps[3]).toMatchObject({ about: 'down/#', text: 'granted with QoS 1' });
     expect(failed(steps)).toMatchObject({ text: 'not authorised', pointer: '/subscription/1/remote_topic' });
   });
 

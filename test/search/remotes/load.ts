@@ -6,7 +6,6 @@ import { Box, type BoxFile } from './box.ts';
 import { type Make, MOSQUITTO, type Sent } from './remote.ts';
 
 const SECONDS = 20;
-const LAG_MS = 660_000;
 
 interface LoadStory {
   readonly make: Make;
@@ -20,7 +19,8 @@ export function drawLoadStory(seed: number): LoadStory {
   const random = new Random(seed);
   const some = <T>(list: readonly T[]): T[] => list.filter(() => random.below(3) === 0);
   const bit = random.pick(['takes', 'takes', 'masks', 0x84, 'closes'] as const);
-  const make = { ...MOSQUITTO, bit, roundTripMs: random.pick([100, 150, 200]) };
+  const five = random.pick(['takes', 'takes', 0x84] as const);
+  const make = { ...MOSQUITTO, five, bit, roundTripMs: random.pick([100, 150, 200]) };
   const rule = `{ remote_topic = "down/#", qos = ${random.pick([0, 1, 1, 1, 2])} }`;
   const keys = [
     random.pick(['', 'clientid = box', 'clientid = box', 'clientid = box', 'clientid = box, clean_start = false']),
@@ -39,22 +39,16 @@ export function drawLoadStory(seed: number): LoadStory {
     ] as const),
   ];
   const down: Omit<Sent, 'payload'>[] = [
-    { topic: seed % 4 === 2 ? 'down/pump' : 'down/order', qos: 1 },
+    { topic: random.pick(['down/pump', 'down/order']), qos: 1 },
     { topic: 'down/pump', qos: 1, retain: true },
     { topic: 'down/limit', qos: 1, retain: true },
     ...some([
-      random.pick([
-        { topic: 'down/typed', qos: 1, unit: 'A' },
-        { topic: 'down/quick', qos: 0 },
-      ] as const),
-    ]),
+      { topic: 'down/typed', qos: 1, unit: 'A' },
+      { topic: 'down/quick', qos: 0 },
+    ] as const),
   ];
-  // Each kind comes once before the load, since the first message that needs MQTT 5 may go unnoticed under it. The
-  // values come ahead of the plain message, which needs MQTT 5 only on a topic that has one.
   const kinds = [...up, ...down].map((kind) => ({ isLocal: up.includes(kind), kind }));
-  const events = new Map(
-    kinds.map(({ isLocal, kind }, i) => [-20 - i, { isLocal, message: { ...kind, payload: 'first' } }]),
-  );
+  const events = new Map<number, { isLocal: boolean; message: Sent }>();
   for (let count = random.pick([10, 30, 100]); count > 0; count--) {
     const { isLocal, kind } = random.pick(kinds);
     const payload = kind.retain && random.below(6) === 0 ? '' : random.pick(['on', `v${count}`]);
@@ -79,9 +73,10 @@ function play({ make, file, backlog, events }: LoadStory, isLoaded: boolean) {
       for (let n = 0; isLoaded && n < count; n++) box.publish({ topic: 'up/reading', payload: String(sent++), qos: 1 });
     };
     await box.start();
+    await box.until(() => box.isIdle, 60_000);
     await box.run(3000);
-    for (let tenth = -50; tenth < SECONDS * 10; tenth++) {
-      fill(tenth < 0 ? 0 : backlog.perSecond / 10 + (tenth === 0 ? backlog.first : 0));
+    for (let tenth = 0; tenth < SECONDS * 10; tenth++) {
+      fill(backlog.perSecond / 10 + (tenth === 0 ? backlog.first : 0));
       const event = events.get(tenth);
       if (event?.isLocal) box.publish(event.message);
       else if (event !== undefined) remote.publish(event.message);
@@ -91,11 +86,10 @@ function play({ make, file, backlog, events }: LoadStory, isLoaded: boolean) {
     box.publish({ topic: 'up/last', payload: 'x', qos: 1 });
     await box.until(() => box.isIdle, 180_000);
     await box.run(15_000);
-    // Where the bit is masked, the copy of a topic's first value lags until the bridge has returned to MQTT 5.
-    if (make.bit === 'masks') await box.until(() => isDeepStrictEqual(box.values.box, box.values.centre), LAG_MS);
     const readings = remote.got.filter(({ topic }) => topic === 'up/reading');
     const queue = box.gateway.broker.queues?.find('mqtt:up');
-    const arrived = {
+    return {
+      connects: box.status.remote?.connects,
       centre: byTopic(remote.got.filter(({ topic }) => topic !== 'up/reading')),
       box: byTopic(box.got),
       values: box.values,
@@ -103,7 +97,6 @@ function play({ make, file, backlog, events }: LoadStory, isLoaded: boolean) {
       hasAllReadings: readings.length === sent && readings.every(({ payload }, n) => payload === String(n)),
       breaches: [...new Set(remote.breaches)],
     };
-    return { arrived, hasDrained: remote.logins.some(({ protocolVersion }) => protocolVersion === 4) };
   });
 }
 
@@ -113,15 +106,15 @@ function byTopic(messages: readonly Sent[]): Record<string, string> {
   return topics;
 }
 
-/** `breach` is null if both runs agree. */
-export async function judgeLoad(seed: number): Promise<{ breach: string | null; hasDrained: boolean }> {
+/** Returns null if both runs agree. */
+export async function judgeLoad(seed: number): Promise<string | null> {
   const story = drawLoadStory(seed);
-  const [calm, { arrived, hasDrained }] = [(await play(story, false)).arrived, await play(story, true)];
+  const [calm, arrived] = [await play(story, false), await play(story, true)];
   const names = Object.keys(calm) as (keyof typeof calm)[];
   const differences = names
     .filter((name) => !isDeepStrictEqual(calm[name], arrived[name]))
     .map((name) => `${name}:\n  calm   ${JSON.stringify(calm[name])}\n  loaded ${JSON.stringify(arrived[name])}`);
   differences.push(...calm.breaches);
   const breach = `seed ${seed}: ${JSON.stringify([story.make, story.file])}\n${differences.join('\n')}`;
-  return { breach: differences.length === 0 ? null : breach, hasDrained };
+  return differences.length === 0 ? null : breach;
 }

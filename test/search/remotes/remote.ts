@@ -19,6 +19,8 @@ export interface Make {
   readonly bindsId: boolean;
   readonly reportsSession: boolean;
   readonly roundTripMs: number;
+  /** How many unacknowledged messages it sends. The others wait, and its acknowledgements pass them. */
+  readonly sendWindow: number;
 }
 
 export const MOSQUITTO: Make = {
@@ -29,6 +31,7 @@ export const MOSQUITTO: Make = {
   bindsId: false,
   reportsSession: true,
   roundTripMs: 100,
+  sendWindow: Number.POSITIVE_INFINITY,
 };
 export const NANOMQ_OLD: Make = { ...MOSQUITTO, five: 0x84, bit: 'masks' };
 export const NATS: Make = { ...MOSQUITTO, five: 0x84, bit: 0x84 };
@@ -47,6 +50,8 @@ export interface Sent {
 interface Session {
   readonly filters: Map<string, { qos: number; keepsFlag: boolean; noLocal: boolean }>;
   readonly unacknowledged: Map<number, Sent>;
+  /** Those of them that were sent on this connection. */
+  inflight: Set<number>;
   readonly held: Map<number, Sent>;
   isKept: boolean;
   send: ((packet: Packet) => void) | null;
@@ -107,7 +112,16 @@ export class ModelRemote {
     const lowered = { ...message, qos: Math.min(message.qos, most, 1) as 0 | 1 };
     this.lastId = (this.lastId % 65_000) + 1;
     if (lowered.qos > 0) session.unacknowledged.set(this.lastId, lowered);
-    session.send?.(publishOf(lowered, this.lastId));
+    else session.send?.(publishOf(lowered, this.lastId));
+    this.pump(session);
+  }
+
+  private pump({ unacknowledged, inflight, send }: Session): void {
+    for (const [id, message] of unacknowledged) {
+      if (send === null || inflight.size >= this.make.sendWindow) return;
+      if (!inflight.has(id)) send(publishOf(message, id));
+      inflight.add(id);
+    }
   }
 
   private habitOn(login: IConnectPacket): Habit {
@@ -160,12 +174,13 @@ export class ModelRemote {
       if (protocolVersion === 5) this.sessions.get(clientId)?.send?.({ cmd: 'disconnect', reasonCode: 0x8e });
       this.sessions.get(clientId)?.end();
       const old = clean ? undefined : this.sessions.get(clientId);
-      session = old ?? { filters: new Map(), unacknowledged: new Map(), held: new Map(), isKept: false, send, end };
+      const kept = old ?? { filters: new Map(), unacknowledged: new Map(), held: new Map() };
       const isKept = protocolVersion === 5 ? (properties?.sessionExpiryInterval ?? 0) > 0 : !clean;
-      this.sessions.set(clientId, Object.assign(session, { isKept, send, end }));
+      session = Object.assign(kept, { inflight: new Set<number>(), isKept, send, end });
+      this.sessions.set(clientId, session);
       const sessionPresent = old !== undefined && this.make.reportsSession;
       send({ cmd: 'connack', sessionPresent, returnCode: 0, reasonCode: 0, properties: { receiveMaximum: WINDOW } });
-      for (const [id, message] of session.unacknowledged) send(publishOf(message, id));
+      this.pump(session);
     };
     const receive = (packet: IPublishPacket, from: Session): void => {
       const { topic, qos, retain, messageId = 0, properties } = packet;
@@ -214,8 +229,11 @@ export class ModelRemote {
   private control(packet: Packet, session: Session, login: IConnectPacket): void {
     const { messageId = 0 } = packet;
     if (packet.cmd === 'pingreq') session.send?.({ cmd: 'pingresp' });
-    else if (packet.cmd === 'puback') session.unacknowledged.delete(messageId);
-    else if (packet.cmd === 'pubrel') {
+    else if (packet.cmd === 'puback') {
+      session.unacknowledged.delete(messageId);
+      session.inflight.delete(messageId);
+      this.pump(session);
+    } else if (packet.cmd === 'pubrel') {
       const message = session.held.get(messageId);
       session.held.delete(messageId);
       if (message !== undefined) this.take(message, session);

@@ -1,11 +1,11 @@
-// The three rules of an MQTT bridge, at remotes of several makes: drawn stories, and cases whose figures matter.
-import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
+// What an MQTT bridge delivers, at remotes of several makes: drawn stories, and cases whose figures matter.
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Random } from '../../harness/random.ts';
 import { rounds } from '../../harness/rounds.ts';
 import { Box } from './box.ts';
 import { judgeLoad } from './load.ts';
 import { judgePicky } from './picky.ts';
-import { ACTIVEMQ, type Make, MOSQUITTO, NANOMQ_OLD, NATS, RABBITMQ, type Sent } from './remote.ts';
+import { ACTIVEMQ, type Make, MOSQUITTO, ModelRemote, NANOMQ_OLD, NATS, RABBITMQ, type Sent } from './remote.ts';
 
 const FIRST = Number(process.env.SEED ?? 1);
 const seeds = (count: number): number[] => Array.from({ length: count }, (_, i) => FIRST + i);
@@ -13,7 +13,7 @@ const UP = 'clientid = box, forwards = [{ local_topic = "up/#" }]';
 const DOWN = 'subscription = [{ remote_topic = "down/#", qos = 1 }]';
 const BOTH = `clientid = box, forwards = [{ local_topic = "down/#", stored = true }], ${DOWN}`;
 
-/** The pauses between logins are drawn, and decide what falls into a change. */
+/** The pauses between logins are drawn. */
 function seedPauses(seed: number): void {
   const random = new Random(seed);
   vi.spyOn(Math, 'random').mockImplementation(() => random.next() / 2 ** 32);
@@ -43,41 +43,19 @@ const payloads = (messages: readonly Sent[]): string[] => messages.map(({ payloa
 const faults = ({ gateway }: Box): string => JSON.stringify(gateway.faults());
 
 describe('load changes only the speed', () => {
-  // These have a cleared value, an echo or a plain message on a retained topic in the very moment of a change.
-  test.each([...seeds(rounds(2, 14)), 15, 18, 29, 49, 52, 164, 269, 484, 731, 1189])('story %i', async (seed) => {
+  test.each(seeds(rounds(6, 40)))('story %i', async (seed) => {
     seedPauses(seed);
-    expect((await judgeLoad(seed)).breach).toBeNull();
+    expect(await judgeLoad(seed)).toBeNull();
   });
 
-  test.each(['takes', 'masks', 0x84] as const)(
-    'each value comes once through the changes of version (bit: %s)',
-    (bit) =>
-      started({ ...MOSQUITTO, bit }, `${UP}, ${DOWN}`, async (box) => {
-        const sent: Sent[] = [];
-        for (let step = 0; step < 300; step++) {
-          for (let n = 0; n < 20 && step < 120; n++) box.publish({ topic: 'up/reading', payload: 'x', qos: 1 });
-          if (step === 160) box.publish({ topic: 'up/typed', payload: 'x', qos: 1, unit: 'K' });
-          // Every other topic is new.
-          sent.push({
-            topic: `down/${step % 2 === 0 ? step : step % 40}`,
-            payload: String(step),
-            qos: 1,
-            retain: true,
-          });
-          box.remote.publish(sent[step]);
-          await box.run(50);
-        }
-        await box.run(15_000);
-        expect([versions(box).includes(4), versions(box).at(-1)]).toEqual([true, 5]);
-        expect([payloads(box.got), box.values.box]).toEqual([payloads(sent), box.values.centre]);
-      }),
-  );
-
-  test('a plain message on a retained topic keeps the bridge at MQTT 5', () =>
-    started(MOSQUITTO, `${UP}, ${DOWN}`, async (box) => {
-      for (const retain of [true, false]) box.remote.publish({ topic: 'down/a', payload: 'x', qos: 1, retain });
+  test('messages that are first denied in a backlog become dead letters', () =>
+    started(MOSQUITTO, UP, async (box) => {
       await stream(box, 6);
-      expect(versions(box)).toEqual([5]);
+      for (let n = 0; n < 10; n++) box.publish({ topic: 'up/denied', payload: String(n), qos: 1 });
+      await stream(box, 1);
+      await box.until(() => box.isIdle, 60_000);
+      const dead = box.gateway.broker.queues?.find('mqtt:up')?.deadLetters?.length;
+      expect([versions(box), box.remote.got.length, dead]).toEqual([[5], 2800, 10]);
     }));
 
   test('once a denial has made a dead letter, further messages of its topic cross the line once', () =>
@@ -95,87 +73,54 @@ describe('load changes only the speed', () => {
     }));
 
   test.each([
-    { topic: 'up/alarm', payload: 'x', qos: 2 },
-    { topic: 'up/denied', payload: 'x', qos: 1 },
-    { topic: 'up/typed', payload: 'x', qos: 1, unit: 'K' },
-  ] as const)('after one message on $topic, 400 readings a second pass', (message) =>
-    started(MOSQUITTO, UP, async (box) => {
-      box.publish(message);
-      await stream(box, 10);
+    { topic: 'down/a', payload: 'x', qos: 0 },
+    { topic: 'down/a', payload: 'x', qos: 1, unit: 'K' },
+  ] as const)('with proto_ver = 4, 400 readings a second pass after the command %j', (command) =>
+    started(MOSQUITTO, `proto_ver = 4, ${UP}, ${DOWN}`, async (box) => {
+      box.remote.publish(command);
+      await stream(box, 6);
       expect(box.status.remote?.queued).toBeLessThan(100);
-      expect(faults(box)).toBe('[]');
+      expect([faults(box), box.status.remote?.window]).toEqual(['[]', null]);
     }),
   );
 
-  test('messages with properties go at the pace of the remote, and the gateway names its setting meanwhile', () =>
+  test('over MQTT 5, messages go at the rate that the bridge states, and the gateway names both keys meanwhile', () =>
     started(MOSQUITTO, UP, async (box) => {
       await stream(box, 6, { unit: 'K' });
-      expect([box.status.state, faults(box)]).toEqual(['connected', expect.stringContaining('max_inflight_messages')]);
+      // The steps of the clock can add a quarter to the round trip.
+      for (const perSecond of [box.status.remote?.window?.messagesPerSecond ?? 0, box.remote.got.length / 6])
+        expect(perSecond).toSatisfy((rate: number) => rate >= 160 && rate <= 200);
+      const bothKeys = expect.stringMatching(/max_inflight_messages.*proto_ver = 4/);
+      expect([box.status.state, faults(box)]).toEqual(['connected', bothKeys]);
       await box.until(() => box.isIdle, 30_000);
       expect([faults(box), box.remote.got.filter(({ unit }) => unit === 'K').length]).toEqual(['[]', 2400]);
     }));
 
-  test('QoS 2 stays within the announced window in a fast drain', () =>
+  test('QoS 2 stays within the announced window in a backlog', () =>
     started(MOSQUITTO, UP, async (box) => {
-      await stream(box, 6);
+      await stream(box, 3);
       await stream(box, 1, { qos: 2 });
       await box.until(() => box.isIdle, 30_000);
-      expect([versions(box), box.remote.got.length, box.remote.breaches]).toEqual([[5, 4], 2800, []]);
+      expect([box.remote.got.length, box.remote.breaches]).toEqual([1600, []]);
     }));
 
-  test('the store remembers a denied topic, until the remote takes it', () =>
-    started(MOSQUITTO, UP, async (box) => {
-      box.publish({ topic: 'up/denied', payload: 'x', qos: 1 });
-      await stream(box, 1);
-      await box.run(3000);
-      await box.restart();
-      await stream(box, 8);
-      expect(versions(box).at(-1)).toBe(4);
-      box.publish({ topic: 'up/denied', payload: 'x', qos: 1 });
-      await stream(box, 1);
-      await box.run(10_000);
-      expect(box.gateway.broker.queues?.find('mqtt:up')?.deadLetters?.length).toBe(2);
-    }));
-
-  test('a message of QoS 0 keeps the bridge from reconnecting for ten minutes', () =>
-    started(MOSQUITTO, `${UP}, ${DOWN}`, async (box) => {
-      box.remote.publish({ topic: 'down/a', payload: 'x', qos: 0 });
-      await stream(box, 6);
-      expect(versions(box)).toEqual([5]);
-      await box.until(() => box.isIdle, 30_000);
-      box.clock.jump(600_000);
-      await stream(box, 8);
-      expect(versions(box)).toEqual([5, 4]);
-    }));
-
-  test('in one tree both ways, a fast drain brings back none of the older values', () =>
+  test('in one tree both ways, a backlog brings back none of the older values', () =>
     started(MOSQUITTO, BOTH, async (box) => {
-      for (let n = 0; n < 8000; n++) box.publish({ topic: `down/${n % 2}`, payload: String(n), qos: 1, retain: true });
+      for (let n = 0; n < 2000; n++) box.publish({ topic: `down/${n % 2}`, payload: String(n), qos: 1, retain: true });
       await box.until(() => box.isIdle, 30_000);
-      expect([versions(box), box.got, box.values.box]).toEqual([[5, 4], [], ['down/0 7998', 'down/1 7999']]);
+      expect([versions(box), box.got, box.values.box]).toEqual([[5], [], ['down/0 1998', 'down/1 1999']]);
     }));
 
-  test('the store remembers an incoming property', () =>
+  test('the notes that 3.0.0 has stored about denied topics and properties are ignored', () =>
     started(MOSQUITTO, `${UP}, ${DOWN}`, async (box) => {
-      box.remote.publish({ topic: 'down/a', payload: 'x', qos: 1, unit: 'K' });
-      await box.run(500);
+      const { tables } = box.gateway.broker;
+      tables.put('denied:mqtt:up', 'up/a', '1');
+      tables.put('remote:mqtt:up', 'receives what needs 5', '1');
       await box.restart();
-      await stream(box, 6);
-      expect(versions(box)).toEqual([5, 5]);
+      box.publish({ topic: 'up/a', payload: 'x', qos: 1 });
+      await box.run(1000);
+      expect([versions(box), payloads(box.remote.got), faults(box)]).toEqual([[5, 5], ['x'], '[]']);
     }));
-
-  test('a stop in a fast drain sends what waits in memory for MQTT 5', () =>
-    started(
-      MOSQUITTO,
-      UP,
-      async (box) => {
-        await stream(box, 6);
-        box.publish({ topic: 'up/typed', payload: 'x', qos: 1, unit: 'K' });
-        await box.restart();
-        expect([versions(box).slice(0, 3), box.remote.got.at(-1)?.unit]).toEqual([[5, 4, 5], 'K']);
-      },
-      false,
-    ));
 });
 
 describe('a default never costs the connection', () => {
@@ -192,7 +137,7 @@ describe('a default never costs the connection', () => {
   test('a restart begins with the form that has worked', () =>
     started({ ...RABBITMQ, keptSession: 0x87 }, `${UP}, ${DOWN}`, async (box) => {
       expect(box.log.filter(({ id }) => id === 'MQB-FALLBACK')).toMatchObject([
-        { fields: { proto_ver: 4, clean_start: true } },
+        { fields: { proto_ver: 4, clean_start: true, advice: expect.stringContaining('retain = false') } },
       ]);
       box.remote.logins.length = 0;
       await box.restart();
@@ -275,67 +220,96 @@ describe('a default never costs the connection', () => {
     }));
 });
 
-const MAKES = Object.entries({ MOSQUITTO, OLDER: { ...MOSQUITTO, five: 0x84 }, NANOMQ_OLD, NATS, ACTIVEMQ });
+const value = (payload: string, topic = 'down/pump'): Sent => ({ topic, payload, qos: 1, retain: true });
+const plain = (payload: string, topic = 'down/pump'): Sent => ({ topic, payload, qos: 1 });
 
-describe.each(MAKES)('retained values at %s', (_, make) => {
-  const value = (payload: string, topic = 'down/pump'): Sent => ({ topic, payload, qos: 1, retain: true });
+async function outage(box: Box, meanwhile: () => void, endsSession: boolean): Promise<void> {
+  box.remote.refusal = 'closes';
+  box.remote.cut();
+  await box.run(500);
+  if (endsSession) box.remote.sessions.clear();
+  meanwhile();
+  box.remote.refusal = null;
+  await box.run(10_000);
+}
 
-  async function outage(box: Box, meanwhile: () => void, endsSession: boolean): Promise<void> {
-    box.remote.refusal = 'closes';
-    box.remote.cut();
-    await box.run(500);
-    if (endsSession) box.remote.sessions.clear();
-    meanwhile();
-    box.remote.refusal = null;
-    await box.run(10_000);
-  }
+/** What the box retains after each of COPY_STEPS; "-" is nothing. */
+const COPY_STEPS = [plain('reboot'), value('manual'), value(''), value('auto'), plain('')];
+const STRIPPED = 'reboot manual - auto -';
+const MAKES = [
+  { name: 'mosquitto', make: MOSQUITTO, copies: 'first manual - auto auto' },
+  { name: 'an older mosquitto', make: { ...MOSQUITTO, five: 0x84 }, copies: '- manual - auto -' },
+  { name: 'an older NanoMQ', make: NANOMQ_OLD, copies: '- - - - -' },
+  { name: 'NATS', make: NATS, copies: STRIPPED },
+  { name: 'ActiveMQ', make: ACTIVEMQ, copies: STRIPPED },
+];
 
-  test('the copy follows the remote, and subscribers get each message once', () =>
-    started(make, `clientid = box, ${DOWN}`, async (box) => {
-      const steps = [value('auto'), { ...value('reboot'), retain: false }, value('manual'), value(''), value('auto')];
-      const all = [...steps, { ...value(''), retain: false }];
-      await outage(box, () => box.remote.publish(steps[0]), true);
-      for (const message of all.slice(1)) {
+describe.each(MAKES)('retained values at $name', ({ make, copies }) => {
+  test.each([
+    ['', copies],
+    ['retain = true', STRIPPED],
+    ['retain = false', '- - - - -'],
+  ])('with the rule %j, the copy is %j in turn, and subscribers get each message once', (key, right) =>
+    started(make, `clientid = box, subscription = [{ remote_topic = "down/#", qos = 1, ${key} }]`, async (box) => {
+      await outage(box, () => box.remote.publish(value('first')), true);
+      const held: string[] = [];
+      for (const message of COPY_STEPS) {
         box.remote.publish(message);
         await box.run(500);
-        expect(box.values.box).not.toEqual(['down/pump reboot']);
-        await box.run(4000);
-        expect(box.values.box).toEqual(box.values.centre);
+        held.push(box.values.box[0]?.split(' ')[1] ?? '-');
       }
-      expect(payloads(box.got)).toEqual(payloads(all));
-    }));
+      expect([held.join(' '), payloads(box.got)]).toEqual([right, ['first', ...payloads(COPY_STEPS)]]);
+    }),
+  );
 
-  test('a busy topic costs few subscriptions, and ends on its last value', () =>
+  test('a command that a device has cleared stays cleared when another comes', () =>
     started(make, `clientid = box, ${DOWN}`, async (box) => {
-      await outage(box, () => box.remote.publish(value('0')), true);
-      for (let n = 1; n <= 600; n++) {
-        box.remote.publish(value(String(n)));
-        await box.run(100);
-      }
-      await box.run(12_000);
-      expect([box.values.box, box.got.length]).toEqual([['down/pump 600'], 601]);
-      expect(box.remote.counts.subscribe).toBeLessThan(20);
+      await outage(box, () => box.remote.publish(value('open')), true);
+      box.publish(value(''));
+      box.remote.publish(plain('start', 'down/fan'));
+      await box.run(5000);
+      expect([box.values.box, payloads(box.got)]).toEqual([[], ['open', 'start']]);
     }));
 
-  test("asking again repeats neither the box's own values nor another topic's first one", () =>
+  test('beside 300 values, commands cost no subscription and only their own bytes', () =>
+    started(make, `clientid = box, ${DOWN}`, async (box) => {
+      const { remote } = box;
+      const values = Array.from({ length: 300 }, (_, n) => value('20', `down/${n}`));
+      await outage(box, () => values.map((one) => remote.publish(one)), true);
+      const [subscribes, bytes] = [remote.counts.subscribe, box.status.remote?.receivedBytes ?? 0];
+      for (let n = 0; n < 30; n++) {
+        remote.publish(plain('twelve bytes', `down/${n}`));
+        await box.run(500);
+      }
+      expect([remote.counts.subscribe, box.got.length]).toEqual([subscribes, 330]);
+      expect((box.status.remote?.receivedBytes ?? 0) - bytes).toBeLessThan(1000);
+    }));
+
+  test("in one tree both ways, the box's own values do not come back, and the centre's update is retained", () =>
     started(make, BOTH, async (box) => {
       await outage(box, () => box.remote.publish(value('auto')), true);
-      box.remote.publish(value('once', 'down/feed'));
-      for (let n = 0; n < 100; n++) {
-        if (n % 25 === 10) box.remote.publish({ ...value('reboot'), retain: false });
+      for (let n = 0; n < 200; n++) {
+        if (n === 100) box.remote.publish(value('manual'));
         box.publish(value(String(n), 'down/count'));
-        await box.run(100);
+        await box.run(25);
       }
-      await box.run(5000);
-      expect(payloads(box.got)).toEqual(['auto', 'once', ...Array(4).fill('reboot')]);
-      expect(box.values.box).toEqual(['down/count 99', 'down/feed once', 'down/pump auto']);
+      await box.run(2000);
+      expect([payloads(box.got), box.values.box]).toEqual([
+        ['auto', 'manual'],
+        ['down/count 199', 'down/pump manual'],
+      ]);
     }));
 
   describe.each([false, true])('in one tree both ways (the session ends: %s)', (endsSession) => {
+    const both = (box: Box): void => {
+      box.publish(value('30'));
+      box.remote.publish(value('25'));
+    };
     test.each([
       ['the centre changes a value', (box: Box) => box.remote.publish(value('25')), '25'],
       ['the box changes it', (box: Box) => box.publish(value('30')), '30'],
       ['the box changes it at QoS 0', (box: Box) => box.publish({ ...value('30'), qos: 0 }), '30'],
+      ['both change it', both, '30'],
     ])('%s during an outage', async (_name, change, right) => {
       for (const isOwn of [true, false]) {
         await started(make, BOTH, async (box) => {
@@ -345,21 +319,71 @@ describe.each(MAKES)('retained values at %s', (_, make) => {
         });
       }
     });
+
+    test.each(['', ', retain = true'])('both change a value behind 100 other messages (qos = 1%s)', (key) =>
+      started({ ...make, sendWindow: 20 }, BOTH.replace('qos = 1', `qos = 1${key}`), async (box) => {
+        const meanwhile = (): void => {
+          for (let n = 0; n < 100; n++) box.remote.publish(value('1', `down/other/${n}`));
+          both(box);
+        };
+        await outage(box, meanwhile, endsSession);
+        const pumps = Object.values(box.values).map((side) => side.filter((text) => text.startsWith('down/pump')));
+        expect(pumps).toEqual([['down/pump 30'], ['down/pump 30']]);
+        box.remote.publish(value('40'));
+        await box.run(500);
+        expect(box.values.box).toContain('down/pump 40');
+      }),
+    );
   });
 
-  test('a remote gets its values back if it has lost them all, and not if it has cleared one', () =>
+  test('a remote that has lost its session and 21 values gets back all but the one that it has set again', () =>
     started(make, BOTH, async (box) => {
       const { remote } = box;
-      await outage(box, () => ['a', 'b'].map((name) => remote.publish(value('1', `down/${name}`))), true);
+      const topics = Array.from({ length: 21 }, (_, n) => `down/${n}`);
+      await outage(box, () => topics.map((topic) => remote.publish(value('old', topic))), true);
       const restarts = (): void => {
         remote.retained.clear();
-        remote.publish(value('1', 'down/quick'));
+        remote.publish(value('new', topics[0]));
       };
       await outage(box, restarts, true);
-      expect(box.values.centre).toEqual(['down/a 1', 'down/b 1', 'down/quick 1']);
-      await outage(box, () => remote.publish(value('', 'down/a')), true);
-      expect(box.values.centre).toEqual(['down/b 1', 'down/quick 1']);
+      const right = topics.map((topic, n) => `${topic} ${n === 0 ? 'new' : 'old'}`).sort();
+      expect([box.values, remote.got.length]).toEqual([{ box: right, centre: right }, 20]);
     }));
+
+  if (make.reportsSession)
+    test('a value that the centre clears during an outage stays cleared if the session is kept', () =>
+      started(make, BOTH, async (box) => {
+        await outage(box, () => box.remote.publish(value('20')), true);
+        await outage(box, () => box.remote.publish(value('')), false);
+        expect(box.values).toEqual({ box: [], centre: [] });
+      }));
+});
+
+test('a second bridge passes on a changed setpoint with RETAIN, where the flag was surely stripped', () =>
+  started(NATS, DOWN, async (first) => {
+    const second = new ModelRemote(first.clock, MOSQUITTO);
+    await second.start();
+    onTestFinished(() => second.stop());
+    const onward = `server = "mqtt-tcp://127.0.0.1:${second.port}", forwards = [{ local_topic = "down/#" }]`;
+    first.remote.publish(value('20'));
+    await first.twin({ keys: `${DOWN} }\nbridges.mqtt.on { ${onward}`, stores: false }, async (box) => {
+      await box.start();
+      await box.run(5000);
+      box.remote.publish(value('25'));
+      await box.run(1000);
+      expect(second.got).toMatchObject([value('20'), value('25')]);
+    });
+  }));
+
+test('after a restart, a stored copy is updated by a message that has lost its flag', () => {
+  const rule = '{ remote_topic = "down/#", qos = 1, retain_as_published = false, retain_handling = 1 }';
+  return started(MOSQUITTO, `clientid = box, subscription = [${rule}]`, async (box) => {
+    await outage(box, () => box.remote.publish(value('20')), true);
+    await box.restart();
+    box.remote.publish(value('25'));
+    await box.run(2000);
+    expect(box.values.box).toEqual(['down/pump 25']);
+  });
 });
 
 test('a live command that equals the copy is a job, although the remote had lost its value', () => {
@@ -378,17 +402,17 @@ test('a live command that equals the copy is a job, although the remote had lost
   });
 });
 
-test('a topic that is first retained later is so at the box, where the flag is known to be stripped', () =>
+test("where the flag is stripped, a topic's first value is retained from the next connect on", () =>
   started(NATS, DOWN, async (box) => {
-    box.remote.publish({ topic: 'down/new', payload: '1', qos: 1, retain: true });
+    box.remote.publish(value('1'));
     await box.run(2000);
-    expect([box.values.box, payloads(box.got)]).toEqual([['down/new 1'], ['1']]);
+    expect([box.values.box, payloads(box.got)]).toEqual([[], ['1']]);
+    await outage(box, () => {}, true);
+    expect(box.values.box).toEqual(['down/pump 1']);
   }));
 
-test('once a remote has kept the flag, no live value is taken for an answer', () =>
+test('over 3.1.1, equal messages with and without RETAIN all arrive', () =>
   started(MOSQUITTO, `proto_ver = 4, ${DOWN}`, async (box) => {
-    // Until then, a first value may be a late answer to the subscription.
-    await box.run(60_000);
     const sent: Sent[] = [{ topic: 'down/mode', payload: 'auto', qos: 1, retain: true }];
     for (let n = 0; n < 20; n++)
       sent.push(

@@ -17,17 +17,13 @@ const { values } = parseArgs({
   },
 });
 const releases = await Promise.all(values.against.map((commit) => checkOut(commit)));
-let [breaches, drains] = [0, 0];
+let breaches = 0;
 const report = (breach: string | null): unknown => breach !== null && console.log(`${++breaches}. ${breach}`);
 for (let seed = Number(values.seed); seed < Number(values.seed) + Number(values.stories); seed++) {
-  // The pauses between logins are drawn, and decide what falls into a change.
+  // The pauses between logins are drawn.
   const random = new Random(seed);
   Math.random = () => random.next() / 2 ** 32;
-  if (values.only !== 'picky') {
-    const { breach, hasDrained } = await judgeLoad(seed);
-    drains += Number(hasDrained);
-    report(breach);
-  }
+  if (values.only !== 'picky') report(await judgeLoad(seed));
   if (values.only !== 'load')
     report(
       await judgePicky(
@@ -37,5 +33,5 @@ for (let seed = Number(values.seed); seed < Number(values.seed) + Number(values.
     );
 }
 for (const release of releases) release.remove();
-console.log(`${values.stories} stories, ${drains} with a fast drain, ${breaches} breaches`);
+console.log(`${values.stories} stories, ${breaches} breaches`);
 process.exit(breaches === 0 ? 0 : 1);

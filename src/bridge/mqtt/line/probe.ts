@@ -17,22 +17,33 @@ import { PHRASES, phrase } from '../../../base/text/phrases.ts';
 import { encodeConnect } from '../../../mqtt/codec/connect.ts';
 import { PacketCutter } from '../../../mqtt/codec/cutter.ts';
 import { foreignServer } from '../../../mqtt/codec/hint.ts';
-import { decodePacket } from '../../../mqtt/codec/packet.ts';
+import { decodePacket, encodePacket } from '../../../mqtt/codec/packet.ts';
 import { encodePublish } from '../../../mqtt/codec/publish.ts';
 import { encodeDisconnect } from '../../../mqtt/codec/session.ts';
 import { encodeSubscribe } from '../../../mqtt/codec/subscribe.ts';
 import type { AckPacket, ConnackPacket, ControlPacket, Version } from '../../../mqtt/packet.ts';
-import { CONNACK, DISCONNECT, PUBACK, PUBLISH, SUBACK, SUBSCRIBE } from '../../../mqtt/packet-type.ts';
+import {
+  CONNACK,
+  DISCONNECT,
+  PINGREQ,
+  PINGRESP,
+  PUBACK,
+  PUBLISH,
+  SUBACK,
+  SUBSCRIBE,
+} from '../../../mqtt/packet-type.ts';
 import type { Properties } from '../../../mqtt/property.ts';
 import * as codes from '../../../mqtt/reason.ts';
 import { isShared } from '../../../mqtt/topic.ts';
 import type { Connection } from '../../../transport/transport.ts';
+import type { RemoteWindow } from '../../bridge.ts';
 import type { MqttBridgeOptions } from '../options.ts';
 import { connectPacket, NEVER_EXPIRES, refusesVersion, remoteTarget, standInId, unansweredText } from './connect.ts';
 import { PUBLISH_IDS } from './connection.ts';
 import { certificateDoubt } from './lockout.ts';
 import { connectForms } from './opening.ts';
 import { credentialsOf, dialectOf } from './presets.ts';
+import { remoteWindow } from './window-watch.ts';
 
 /** Bytes read before giving up: subscribing may trigger retained messages. */
 const MAX_READ_BYTES = 16 * 1024 * 1024;
@@ -63,6 +74,8 @@ export interface MqttAnswers {
   readonly asksMore: boolean;
   /** The broker was asked again without the bridge bit. */
   readonly withoutBit: boolean;
+  /** null unless the broker has announced a Receive Maximum. */
+  readonly window: RemoteWindow | null;
   readonly filters: readonly FilterAnswer[];
   /** Reason code of the acknowledgement; null: nothing was published. */
   readonly publish: number | null;
@@ -170,6 +183,8 @@ interface Login {
   readonly connection: Connection;
   readonly answers: Answers;
   readonly connack: ConnackPacket;
+  /** The time from CONNECT to CONNACK. */
+  readonly tookMs: number;
   readonly options: LoginOptions;
   readonly clientId: string;
   readonly withoutBit: boolean;
@@ -238,6 +253,7 @@ async function logIn<Result>(
     try {
       // No Maximum Packet Size, since a remote discards a waiting message that exceeds it [MQTT-3.1.2-25].
       const connect = connectPacket({ ...options, username, password }, clientId, 0, form);
+      const sentMs = performance.now();
       send(connection, encodeConnect({ ...connect, will: null }));
       const connack = await answers.next(CONNACK).catch((error: unknown) => {
         if (answers.foreign !== null) throw new Error(answers.foreign);
@@ -254,6 +270,7 @@ async function logIn<Result>(
         connection,
         answers,
         connack,
+        tookMs: performance.now() - sentMs,
         options: { ...options, protoVer: version },
         clientId,
         withoutBit,
@@ -271,13 +288,25 @@ async function ask(question: BrokerQuestion, login: Login, isBridgesSession = fa
   const { connection, answers, connack, options, clientId, withoutBit } = login;
   const asksMore = question.options.cleanStart && !options.cleanStart;
   const found = { clientId, version: options.protoVer, withoutBit, asksMore, connack: connack.reasonCode };
-  if (connack.reasonCode !== 0) return { ...found, filters: [], publish: null };
+  if (connack.reasonCode !== 0) return { ...found, window: null, filters: [], publish: null };
+  const window = await askWindow(login);
   const filters = isBridgesSession ? untriedFilters(options) : await askFilters(connection, answers, options);
-  if (filters.some(({ code }) => code === 'closes')) return { ...found, filters, publish: null };
+  if (filters.some(({ code }) => code === 'closes')) return { ...found, window, filters, publish: null };
   const topic = publishTo === null ? null : dialectOf(options).topic(publishTo, clientId);
   const publish = topic === null ? null : await askPublish(connection, answers, options.protoVer, topic);
   leave(login, null);
-  return { ...found, filters, publish };
+  return { ...found, window, filters, publish };
+}
+
+/** CONNACK may have waited for a password hash, so a ping measures the round trip, unless it takes even longer. */
+async function askWindow({ connection, answers, connack, tookMs }: Login): Promise<RemoteWindow | null> {
+  const receiveMaximum = connack.properties?.receiveMaximum;
+  if (receiveMaximum === undefined) return null;
+  const sentMs = performance.now();
+  send(connection, encodePacket(5, { type: PINGREQ }));
+  // The next question reports a connection that has ended.
+  await Promise.race([answers.next(PINGRESP).catch(() => null), sleep(tookMs)]);
+  return remoteWindow(receiveMaximum, Math.min(tookMs, performance.now() - sentMs));
 }
 
 function leave({ connection, options: { protoVer } }: Login, properties: Properties | null): void {

@@ -127,6 +127,9 @@ export const CHINESE_PHRASES: Readonly<Partial<Record<PhraseId, string>>> = {
   untestedStored: '未测试：Broker 把桥接的持久会话交给了本次测试，该会话不能被改动',
   noStoredSession: 'Broker 已满或不可用，拒绝了测试必须申请的持久会话',
   untestedLogin: '未测试：无法询问正在运行的网关，再次登录可能会断开它的桥接',
+  windowRate:
+    'QoS 1 每秒最多 {n} 条消息，因为 Broker 在每个 {ms} ms 的往返中只允许 {count} 条；' +
+    '如需更快，请调高它的 Receive Maximum（mosquitto 中为 max_inflight_messages），或写 proto_ver = 4',
   bridgeConnected: '桥接已使用这些设置连接，因此测试不再登录',
   bridgeSubscribed: '桥接订阅时已获准；带消息的测试会再次询问代理',
   bridgeOnFallback: '桥接连接时无法使用此服务器，目前运行在后面的服务器上',

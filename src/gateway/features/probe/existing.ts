@@ -2,7 +2,7 @@
 // user, so a second login can disconnect a bridge.
 
 import { statSync } from 'node:fs';
-import type { BridgeStatus, MqttBridgeOptions } from '../../../bridge/bridge.ts';
+import type { BridgeStatus, MqttBridgeOptions, RemoteWindow } from '../../../bridge/bridge.ts';
 import { connectPacket, remoteTarget } from '../../../bridge/mqtt/line/connect.ts';
 import { connectForms } from '../../../bridge/mqtt/line/opening.ts';
 
@@ -20,6 +20,7 @@ export interface UplinkLink {
   readonly clientId: string;
   /** Why the remote has not granted a filter, by the filter; null if it has. */
   readonly refusals: ReadonlyMap<string, string | null>;
+  readonly window: RemoteWindow | null;
 }
 
 /** The part of a bridge's status that REST shows too. */
@@ -28,6 +29,7 @@ interface ShownStatus extends Pick<BridgeStatus, 'clientId'> {
   readonly remote?: {
     readonly fetching: readonly { readonly index: number; readonly refused?: unknown }[];
     readonly connectedAt?: number | null;
+    readonly window?: RemoteWindow | null;
   };
 }
 
@@ -42,9 +44,10 @@ export function existingUplink(options: MqttBridgeOptions, status: ShownStatus):
   );
   const connectedAt = status.remote?.connectedAt ?? Number.POSITIVE_INFINITY;
   const certificate = options.tls?.cert;
+  const window = status.remote?.window ?? null;
   return {
     options,
-    link: serverIndex < 0 ? null : { serverIndex, clientId: status.clientId, refusals },
+    link: serverIndex < 0 ? null : { serverIndex, clientId: status.clientId, refusals, window },
     // A renewed certificate is used from the next connection on, so this one says nothing about it. The key is not
     // looked at: it changes only with its certificate, while a chmod of it would pass for a renewal.
     hasOtherSecrets: typeof certificate === 'string' && changedAt(certificate) > connectedAt,

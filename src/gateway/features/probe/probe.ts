@@ -7,8 +7,8 @@ import type { ProbeStep } from '../../../admin/admin.ts';
 import { errorText, GatewayError } from '../../../base/errors.ts';
 import { hostOf, portOf, urlHost } from '../../../base/net/url.ts';
 import { systemErrorText } from '../../../base/system/system-error.ts';
-import { PHRASES } from '../../../base/text/phrases.ts';
-import type { MqttBridgeOptions } from '../../../bridge/bridge.ts';
+import { PHRASES, phrase } from '../../../base/text/phrases.ts';
+import type { MqttBridgeOptions, RemoteWindow } from '../../../bridge/bridge.ts';
 import { remoteTarget } from '../../../bridge/mqtt/line/connect.ts';
 import { askBroker, type BrokerQuestion, type MqttAnswers } from '../../../bridge/mqtt/line/probe.ts';
 import { Attempt } from '../../../outbound/attempt.ts';
@@ -200,12 +200,20 @@ function tellLink(link: UplinkLink, index: number, options: MqttBridgeOptions, s
     text: PHRASES.bridgeConnected,
     spared: 'connected-bridge',
   });
+  tellRate(link.window, options, steps);
   for (const [i, { remoteTopic: about }] of options.subscription.entries()) {
     const text = refusals.get(about) ?? null;
     if (text === null) steps.push({ step: 'subscribe', outcome: 'ok', about, text: PHRASES.bridgeSubscribed });
     else steps.push({ step: 'subscribe', outcome: 'failed', about, text, pointer: filterPointer(i) });
   }
   if (options.forwards.length > 0) steps.push(UNTESTED_PUBLISH);
+}
+
+/** The limit matters only to a bridge that sends, and batches grow until they fit into it. */
+function tellRate(window: RemoteWindow | null, { forwards, batch }: MqttBridgeOptions, steps: ProbeStep[]): void {
+  if (window === null || forwards.length === 0 || batch) return;
+  const { messagesPerSecond: n, receiveMaximum: count, roundTripMs: ms } = window;
+  steps.push({ step: 'rate', outcome: 'ok', text: phrase('windowRate', { n, count, ms }) });
 }
 
 function filterPointer(index: number): string {
@@ -225,7 +233,7 @@ async function askStep(question: BrokerQuestion, steps: ProbeStep[]): Promise<vo
 
 function tellAnswers(
   answers: MqttAnswers,
-  { forwards }: MqttBridgeOptions,
+  options: MqttBridgeOptions,
   publishTo: string | null,
   ms: number,
   steps: ProbeStep[],
@@ -245,6 +253,7 @@ function tellAnswers(
   if (answers.withoutBit) {
     steps.push({ step: 'mqtt', outcome: 'warning', text: PHRASES.noBridgeBit, pointer: '/no_local_v4' });
   }
+  tellRate(answers.window, options, steps);
   for (const { index, filter, code } of answers.filters) {
     const pointer = filterPointer(index);
     if (code === 'shared') {
@@ -263,5 +272,5 @@ function tellAnswers(
   if (publishTo !== null && answers.publish !== null) {
     const { outcome, text } = publishText(answers.publish, protoVer);
     steps.push({ step: 'publish', outcome, about: publishTo, text });
-  } else if (forwards.length > 0) steps.push(UNTESTED_PUBLISH);
+  } else if (options.forwards.length > 0) steps.push(UNTESTED_PUBLISH);
 }

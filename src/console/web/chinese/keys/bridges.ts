@@ -195,7 +195,8 @@ export const BRIDGE_KEYS: Readonly<Record<string, string>> = {
   'Local topic to publish to; may contain {json:field}. Empty = unchanged.':
     '要发布到的本地主题；可包含 {json:field}。空 = 不变。',
   'QoS of the subscription.': '订阅的 QoS。',
-  'RETAIN flag; absent = as received.': 'RETAIN 标志；未设置 = 与接收时相同。',
+  'RETAIN flag; absent = as received. Before MQTT 5, write false for commands and true for setpoints.':
+    'RETAIN 标志；未设置 = 与接收时相同。MQTT 5 之前，命令请写 false，设定值请写 true。',
   'Retain As Published (MQTT 5).': 'Retain As Published（MQTT 5）。',
   'Retain Handling (MQTT 5).': 'Retain Handling（MQTT 5）。',
   'No Local (MQTT 5): excludes messages sent by this bridge.': 'No Local（MQTT 5）：不包括该桥接自己发送的消息。',

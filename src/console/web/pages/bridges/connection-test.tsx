@@ -21,6 +21,7 @@ function stepName(step: ProbeStepJson['step']): string {
     connect: t('Connection'),
     tls: 'TLS',
     mqtt: t('Login'),
+    rate: t('Speed'),
     subscribe: t('Subscribe'),
     publish: t('Publish'),
     listen: t('Listen'),
