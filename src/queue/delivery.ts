@@ -50,6 +50,8 @@ export interface DispatchTarget {
   readonly problem?: string | null;
   /** Called when nothing more can be sent for now. */
   pumped?(): void;
+  /** A message has left the queue, whether it was delivered or dropped. */
+  left?(entry: Entry): void;
   /** Called before a message that has failed becomes a dead letter. */
   givenUp?(delivery: Delivery): void;
   /** Called once for a message on which the receiver stays busy while it takes others. */

@@ -174,6 +174,16 @@ export class Dispatcher implements QueueConsumer {
     this.evidence.forget();
   }
 
+  /** Starts again from the front, with the keys that the target gives now. Call it while nothing is in flight. */
+  rekey(): void {
+    // The receiver is no better than before, so the pause that has been reported goes on until a message passes.
+    this.breaker?.close();
+    this.breaker = null;
+    const resume = this.suspend();
+    for (const delivery of [...this.deliveries.all()]) this.deliveries.remove(delivery);
+    resume();
+  }
+
   // ---- reports
 
   /**
@@ -318,6 +328,7 @@ export class Dispatcher implements QueueConsumer {
   }
 
   left(entry: Entry): void {
+    this.target.left?.(entry);
     const delivery = this.deliveries.find(entry);
     if (delivery === undefined) return;
     // The message was removed while it waited, for example because it expired. No answer from the receiver will lead to
@@ -502,7 +513,8 @@ export class Dispatcher implements QueueConsumer {
     const anyFailed = this.deliveries.anyDeferred || (this.breaker?.retrying ?? delivery) !== delivery;
     this.deliveries.places.passed(delivery);
     if (this.pacer.active) this.pace([delivery], null);
-    if (this.breaker !== null && this.clock.mono() >= this.breaker.notBeforeMs) this.closeBreaker();
+    if (this.breaker === null ? this.reported !== null : this.clock.mono() >= this.breaker.notBeforeMs)
+      this.closeBreaker();
     this.evidence.delivered(delivery, anyFailed);
     // Each delivery earns a token for retries. A retry that passes also gets its own token back.
     this.budget.take(recovered ? -2 : -1);

@@ -1,5 +1,5 @@
-// Posts what the dispatcher hands it to the webhook's service, singly or in batches, and reports the answers. The key
-// of an event is its client, whose events are thus in one request at a time.
+// Posts what the dispatcher hands it to the webhook's service, singly or in batches, and reports the answers. The
+// events of one key (stuck.ts) are in one request at a time.
 import { type Clock, within } from '../../base/clock.ts';
 import type { Log } from '../../base/log/log.ts';
 import type { Cell } from '../../base/metrics.ts';
@@ -10,6 +10,7 @@ import type { Delivery, DeliveryFailure } from '../../queue/delivery.ts';
 import type { Entry, Queue } from '../../queue/queue.ts';
 import { BATCH_BYTES, type BatchLimits, SinkSender } from '../sink/sender.ts';
 import { batchBody } from './body.ts';
+import { StuckEvents } from './stuck.ts';
 
 /** Characters of the service's answer in the reason of a failure. */
 const REASON_CHARACTERS = 200;
@@ -53,6 +54,7 @@ export class WebhookSender extends SinkSender {
   private readonly settings: SenderSettings;
   private readonly parts: SenderParts;
   private batch: Batch | null = null;
+  private readonly stuck = new StuckEvents();
   private readonly requests = new Map<Batch, Promise<void>>();
 
   constructor(settings: SenderSettings, parts: SenderParts) {
@@ -77,11 +79,12 @@ export class WebhookSender extends SinkSender {
   // ---- from the dispatcher
 
   keyOf(entry: Entry): string {
-    return entry.label ?? '';
+    return this.stuck.keyOf(entry);
   }
 
   accepts(entry: Entry, together: number): boolean {
     if (this.joins(entry, together)) return true;
+    if (this.stuck.areKeysOutdated) return false;
     const room = this.requests.size + (this.batch === null ? 0 : 1) < this.settings.poolSize;
     return this.state !== 'finishing' && room && (together === 1 || this.isDue);
   }
@@ -107,19 +110,28 @@ export class WebhookSender extends SinkSender {
   }
 
   pumped(): void {
-    const { queue } = this;
+    const { queue, stuck } = this;
     this.post();
+    if (queue.depth === 0) stuck.clear();
+    if (stuck.areKeysOutdated && this.requests.size === 0) {
+      stuck.updateKeys();
+      this.dispatcher.rekey();
+    }
     if (queue.length === 0) this.isOverdue = false;
     else if (!this.isDue) this.awaitInterval();
     if (this.requests.size === 0 && (queue.length === 0 || !this.dispatcher.ready)) this.onIdle?.();
+  }
+
+  left(entry: Entry): void {
+    this.stuck.left(entry);
   }
 
   givenUp({ history: { failure } }: Delivery): void {
     this.parts.lost(failure === 'rejected' ? 'refused' : 'failed');
   }
 
-  deferred({ key, history }: Delivery): void {
-    this.parts.warn('warn', 'HOOK-DEFERRED', { clientid: key, error: history.reason });
+  deferred({ entry, history }: Delivery): void {
+    this.parts.warn('warn', 'HOOK-DEFERRED', { clientid: entry.label ?? '', error: history.reason });
   }
 
   paused(reason: string | null): void {
@@ -157,6 +169,7 @@ export class WebhookSender extends SinkSender {
       return;
     }
     failures.value++;
+    if (AWAY.includes(result.status)) this.stuck.refused(deliveries[0]);
     this.isOverdue = true;
     const askedMs = retryAfterMs(result, clock.now());
     // A timer may fire a moment early.

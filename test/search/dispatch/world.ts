@@ -109,6 +109,7 @@ export class World {
   readonly waiting = new Set<number>();
   /** The topic of each job's result. */
   readonly resultTopics = new Map<number, string>();
+  clientOf = (topic: string): string => topic;
   private process: Process;
   private readonly earlier: Process[] = [];
   private readonly immediates: (() => void)[] = [];
@@ -173,7 +174,7 @@ export class World {
     return numbers;
   }
 
-  /** Returns the number of the message. The client is named like the topic. */
+  /** Returns the number of the message. */
   publish(topic: string, marked = false, qos: Qos = 1, bytes = 8, retain = false): number {
     const { process } = this;
     const number = this.topics.push(topic) - 1;
@@ -183,7 +184,7 @@ export class World {
     if (!this.store.accepting || !this.settings.enable) return number;
     const hold: Hold | null = process.broker.publish(topic, payload.padEnd(bytes), qos, retain, {
       ...CLIENT,
-      clientId: topic,
+      clientId: this.clientOf(topic),
     });
     const settle = (reasonCode: number): void => {
       if (this.waiting.delete(number) && process.alive && reasonCode < 0x80) this.acknowledged.add(number);
