@@ -31,6 +31,7 @@ export const GATES: readonly string[] = [
   'test/e2e/bridge-defaults.test.ts',
   'test/e2e/{chaos,kill,nng-kill,nng-loss,nng-work-kill,local-analytics,pictures,uplinks}.test.ts',
   'test/search/{model/excuses,model/model,model/mosquitto,chains/chains,chains/refusals,places/places}.test.ts',
+  'test/search/main-job/workers.test.ts',
   'test/bridge/mqtt/batches.test.ts',
   'test/queue/queue.test.ts',
   'test/search/{results/results,tables/tables,windows/windows,windows/held}.test.ts',

@@ -365,6 +365,8 @@ export interface Queue {
   deadLetter(entry: Entry, reason: string): void;
   /** Whether a crash cannot lose an entry of QoS 1 or 2 any more. Always true without a store. */
   isCommitted(entry: Entry): boolean;
+  /** Whether it is empty, and would be after a crash. */
+  readonly isEmptyOnDisk: boolean;
   /**
    * Calls `then` once all changes so far are durable, however long the store fails; at once if they are.
    * @param orFailed the wait also ends once writes have failed for a few seconds

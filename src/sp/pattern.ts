@@ -37,6 +37,8 @@ export interface PipeView {
   resetIfCutOff?(): void;
   /** Takes effect only if we have dialled the peer, and it is neither a pair nor on this machine. */
   inOutage?(policy: OutagePolicy): void;
+  /** Whether the receipts of a push0 wait until this peer has read the message, even if we have not dialled it. */
+  awaitReading?(awaits: boolean): void;
 }
 
 /**
@@ -87,6 +89,8 @@ export interface SpPeer extends PipeView {
  * all its peers closed before they had read it, or do not answer while another peer does.
  */
 export interface Receipt {
+  /** Receipts of one series are decided in the order in which they were issued. */
+  readonly series?: object;
   state(): 'waiting' | 'taken' | 'lost';
   /** Whether its peers have closed, and it is not known yet whether they had read it. */
   closing?(): boolean;

@@ -55,11 +55,8 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
   /** Whether the peer is on this machine, and so cannot vanish unnoticed. */
   readonly isLocal: boolean;
   readonly dialed: boolean;
-  /**
-   * Whether a message is safe only once the peer's program has read it. A pair's peer answers, and its library gives up
-   * all unread frames when a write fails. A listening pull0 would mix them with those of our next connection.
-   */
-  readonly dependsOnReading: boolean;
+  /** See dependsOnReading. */
+  private awaitsReading = false;
   readonly life: PipeLife<Pipe>;
   readonly reach: Reachability;
   readonly announcement: Announcement;
@@ -110,7 +107,6 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     this.life = new PipeLife<Pipe>(this, this.receipts, context);
     const { row } = context;
     this.dialed = mode === 'dial';
-    this.dependsOnReading = row.single || (this.dialed && row.word === 'push');
     this.announcement = new Announcement(context.clock, !this.dialed && ['tcp', 'unix'].includes(connection.kind));
     this.hopBytes = row.hops ? 4 : 0;
     this.overhead = (framing === 'ipc' ? IPC_HEADER_BYTES : TCP_HEADER_BYTES) + this.hopBytes;
@@ -126,6 +122,21 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
 
   get remote(): string {
     return this.connection.remote;
+  }
+
+  /**
+   * Whether a message is safe only once the peer's program has read it. A pair's peer answers, and its library gives up
+   * all unread frames when a write fails. A listening pull0 would mix them with those of our next connection. Any pull0
+   * loses them if it is killed, but to wait for that costs time, so the sender has to ask for it.
+   */
+  get dependsOnReading(): boolean {
+    const { row } = this.context;
+    return row.single || (row.word === 'push' && (this.dialed || this.awaitsReading));
+  }
+
+  /** Whether a write now would be the first since the last flush, and the kernel's answer would decide its receipt. */
+  get confirmsAtOnce(): boolean {
+    return this.isLocal && this.connection.offers === true && this.writer?.dirty === false && !this.dependsOnReading;
   }
 
   get receiving(): boolean {
@@ -230,6 +241,10 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     if (this.isLocal || this.mustHearClose) return;
     this.reach.adopt(policy, () => this.life.state === 'up');
     if (policy !== 'hold') this.followOutput()?.watch();
+  }
+
+  awaitReading(awaits: boolean): void {
+    this.awaitsReading = awaits;
   }
 
   overtakes(priority: number): boolean {

@@ -146,6 +146,10 @@ class PipeReceipt implements Receipt {
     this.end = end;
   }
 
+  get series(): object {
+    return this.receipts;
+  }
+
   state(): 'waiting' | 'taken' | 'lost' {
     if (this.end <= this.receipts.settled()) return 'taken';
     return this.receipts.state === 'closed' || this.receipts.pending?.abandoned ? 'lost' : 'waiting';

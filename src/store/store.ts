@@ -154,6 +154,8 @@ export interface QueueStore {
   whenDurable(then: () => void, shared?: boolean, orFailed?: boolean): void;
   /** Whether the message that was queued with this sequence is durable. */
   isCommitted?(key: string, sequence: number): boolean;
+  /** Whether a crash could bring back a message that has left this queue. */
+  isRemoving?(key: string): boolean;
   /** What is wrong with the disk, if that is why the store is not `accepting`. */
   readonly diskFault?: string | null;
   /** During a disk fault, whether memory allows more messages to connected receivers (journal/pass-through.ts). */

@@ -18,6 +18,7 @@ import { byCommand, FLEET_LOADS, fleetLines, mosquittoAt, shipped } from './flee
 import { influxLines } from './influx.ts';
 import { jobLines, killLines, waysOf } from './jobs.ts';
 import { loopLines } from './loop.ts';
+import { pushLines } from './push.ts';
 import { restLines } from './rest.ts';
 import { measure, median, PAIRS, perMessageUs, type Sample, SCENARIOS, type Scenario, value } from './scenarios.ts';
 import { Server } from './server.ts';
@@ -131,6 +132,7 @@ const CROWDS = 'crowds';
 /** The --only name of the rows for acknowledged work. */
 const WORK = 'work';
 const LOOP = 'loop';
+const PUSH = 'push';
 const JOBS = 'jobs';
 const KILLS = 'kills';
 const STANDBY = 'standby';
@@ -158,7 +160,7 @@ async function main(): Promise<void> {
     },
   });
   const asked = values.only?.split(',') ?? [FLEET, OTHERS];
-  const tables = [REST, CROWDS, WORK, LOOP, JOBS, KILLS, STANDBY, WEAR, METERED, SITE, CAMERA, INFLUX, WINDOWS];
+  const tables = [REST, CROWDS, WORK, LOOP, PUSH, JOBS, KILLS, STANDBY, WEAR, METERED, SITE, CAMERA, INFLUX, WINDOWS];
   const others = [...SCENARIOS.map((s) => s.name), ...tables];
   const names = [FLEET, ...FLEET_LOADS.map(({ name }) => name), OTHERS, ...others];
   const unknown = asked.filter((name) => !names.includes(name));
@@ -240,6 +242,8 @@ async function main(): Promise<void> {
       lines.push('', ...(await workLines(root, Number(values.rounds), Number(values.seconds))));
     if (wanted.includes(LOOP))
       lines.push('', ...(await loopLines(root, Number(values.rounds), Number(values.seconds))));
+    if (wanted.includes(PUSH))
+      lines.push('', ...(await pushLines({ builds: [root], seconds: Number(values.rounds) * Number(values.seconds) })));
     const ways = waysOf(root, nodeArgs, program);
     if (wanted.includes(JOBS)) lines.push('', ...(await jobLines(ways, Number(values.rounds), Number(values.seconds))));
     if (wanted.includes(KILLS)) lines.push('', ...(await killLines(ways, Number(values.rounds))));

@@ -1,10 +1,11 @@
-// A push or pair without `qos` or `spool` stores the acknowledged messages that have to wait, and no others.
+// A push or pair without `qos` or `spool` keeps acknowledged messages in the store's spare room.
 import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { dial } from '../../src/library/nng/nng.ts';
 import { Site } from '../gateway/site.ts';
 import { gatewayProgram, KillGateway } from '../harness/kill-gateway.ts';
 import { until, untilCount } from '../harness/wait.ts';
 import { publishAll } from '../search/defaults/sources.ts';
+import { Puller } from '../search/main-job/puller.ts';
 
 const program = await gatewayProgram();
 afterAll(() => program.remove());
@@ -72,17 +73,41 @@ test('once the worker has caught up, a kill repeats nothing behind a newer messa
   expect(got.at(-2)).toBe('100');
 });
 
-test.for(['push', 'pair'] as const)('nothing is stored for the worker of a %s that keeps up', async (type) => {
-  const site = await started(confOf(type));
+test('nothing enters the store for the worker of a push that keeps up with single readings', async () => {
+  const site = await started(confOf('push'));
   const { bound, metrics, broker } = site.gateway;
-  const got = await worker(type, site.folder);
+  const got = await worker('push', site.folder);
   await publishAll(bound[0].port, 'in/a', ['first']);
-  await until(() => got.length === 1 && broker.queues.find(`nng:${type}:w`)?.depth === 0);
+  await until(() => got.length === 1 && broker.queues.find('nng:push:w')?.isEmptyOnDisk);
   const events = metrics.value('tidegate_store_events_total');
-  await publishAll(bound[0].port, 'in/a', numbers(100));
-  await untilCount(() => got.length, 101);
+  for (const text of numbers(20)) await publishAll(bound[0].port, 'in/a', [text]);
+  await untilCount(() => got.length, 21);
   expect(metrics.value('tidegate_store_events_total')).toBe(events);
+  expect(site.gateway.bridges.list()[0].rules[0]).toMatchObject({ matched: 21, forwarded: 21 });
 });
+
+test.for(['', 'bridges.nng.push.w.spool = 1GB'])(
+  'a worker that returns to a backlog gets all live frames of QoS 0 too (%s)',
+  async (more) => {
+    const site = await started(confOf('push', `${more}${more && ','} bridges.nng.push.w.send_buffer = 64KB`));
+    const { bound, broker, bridges } = site.gateway;
+    await publishAll(
+      bound[0].port,
+      'in/a',
+      numbers(2000).map((text) => text.padEnd(1000)),
+    );
+    const puller = new Puller(`${site.folder}/w`);
+    onTestFinished(() => puller.close());
+    puller.dial();
+    await until(() => puller.isConnected && bridges.list()[0].peers.length === 1);
+    puller.pace = 'hung';
+    const camera = broker.attach({ clientId: 'c', username: null, kind: 'api', bridge: null, trusted: true });
+    for (const text of numbers(1000, 2000)) camera.publish('in/b', Buffer.from(text.padEnd(2000)), 0, 2000, 0, false);
+    puller.pace = 'quick';
+    await until(() => puller.got.at(-1) === 2999);
+    expect(puller.got.map(String)).toEqual(numbers(3000));
+  },
+);
 
 test('beyond its spare room it drops pictures and no alarms, and makes no device wait', async () => {
   const site = await started(confOf('push', 'persistence.max_size = 24MB'));

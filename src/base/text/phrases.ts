@@ -76,6 +76,7 @@ export const PHRASES = {
   stalled: 'it is stalled: messages wait for it, and none has moved for 30 seconds or more',
   nothingTaken: 'its peer has taken nothing for 30 seconds or more: it hangs or is very slow',
   peerSilent: 'the peer is silent: the machine of {peer} does not answer',
+  peerBehind: 'its peer is over 30 seconds behind. For fresh messages instead of all, write qos = 0 in the rule',
   queueFull: 'it is full: see {key}',
   spareRoom:
     'the store is more than half full, and these queues hold much of it: {names}. They may lose their oldest ' +

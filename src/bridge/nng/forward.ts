@@ -26,6 +26,7 @@ import { DelimiterCheck } from './delimiter.ts';
 import type { BridgeParts, SpLink } from './link.ts';
 import { labelOf, Outgoing } from './outgoing.ts';
 import { OwedValues } from './owed.ts';
+import { joinFrame } from './rules.ts';
 import { type OfferedMessage, whySkipped } from './selection.ts';
 import { StormWatch } from './storm.ts';
 
@@ -41,15 +42,13 @@ export interface Forwarding extends Pick<QueueUser, 'promoted'> {
   readonly options: NngBridgeOptions;
   readonly link: Pick<SpLink, 'mistake'>;
   readonly queue: Pick<Queue, 'name' | 'prioritize'>;
-  /** Whether any message waits while no peer is connected. */
-  readonly keepsForAbsentPeer: boolean;
+  /** Whether a retained value that an MQTT bridge has only fetched again is left out. */
+  readonly skipsRepeats: boolean;
   /** As in LocalReceiver. */
   readonly stores: boolean;
   readonly accepting: boolean;
   refusal?(): DropCause | null;
   forward(rule: ForwardRule, from: Publication, qos: Qos): void;
-  /** Whether such a message would be kept until a peer has it, however long none is connected. */
-  keeps(rule: ForwardRule, from: Publication): boolean;
 }
 
 /** One rule as a receiver of the broker. */
@@ -148,7 +147,7 @@ export class ForwardRule implements LocalReceiver, PriorityRule {
       return;
     }
     const wasOwed = this.owed.settle(this, publication.topic);
-    if (!wasOwed && isFetchedAgain(publication) && this.out.keeps(this, publication)) {
+    if (this.out.skipsRepeats && !this.conflate && !wasOwed && isFetchedAgain(publication)) {
       publication.trail?.note('not sent again: the bridge has only fetched the same retained value');
       return;
     }
@@ -178,6 +177,14 @@ export class ForwardRule implements LocalReceiver, PriorityRule {
   /** Whether a stored retained message is one that the rule would send. */
   wants(message: OfferedMessage): boolean {
     return whySkipped(this.options, this.bridge, message, true) === null;
+  }
+
+  /** Counts the frame that was last made, which has gone to a peer past the queue. */
+  sent({ trail }: Publication): void {
+    const { head, bytes, start, end } = this.outgoing;
+    this.counters.forwarded.value++;
+    this.counters.bytes.value += end - start;
+    trail?.note('sent', joinFrame(head, bytes, start, end));
   }
 
   drop(reason: DropReason, { topic, origin }: Pick<Publication, 'topic' | 'origin'>): void {
@@ -227,7 +234,7 @@ export class ForwardRules {
     this.unsubscribe();
     this.client = client;
     this.list = rules.flatMap((options, index) => (options.enable ? [this.make(index, options)] : []));
-    this.owed.update(this.out.keepsForAbsentPeer ? this.list : []);
+    this.owed.update(this.out.skipsRepeats ? this.list : []);
     this.out.queue.prioritize({
       list: this.list,
       rulesOf: (topic, envelope) => this.rulesOf(topic, envelope),

@@ -3,6 +3,8 @@
 //   rule (forward.ts) -> direct ----------------------------------------------------------> socket
 //                     -> spooled, transient, backlog -> queue -> dispatcher -> sender.ts -> socket
 //                     -> dropped
+//
+// A message for the store that nothing waits ahead of can often skip the queue: see writeThrough().
 import type { DropCause } from '../../base/drops.ts';
 import { type Log, limitLog } from '../../base/log/log.ts';
 import type { LocalClient } from '../../broker/broker.ts';
@@ -23,9 +25,7 @@ import type { QueuePosition } from '../../queue/sorted.ts';
 import type { DriverSocket, PipeView } from '../../sp/sp.ts';
 import type { ForwardOptions, RuleView, SendingBridgeOptions, Waiting } from '../bridge.ts';
 import type { DropReason } from '../counters.ts';
-import { CatchUp } from './catch-up.ts';
 import { describe, type Forwarding, type ForwardRule, ForwardRules } from './forward.ts';
-import { PeerLag } from './lag.ts';
 import { type BridgeParts, type PeerWatcher, queueName, type SpLink } from './link.ts';
 import { type FrameBytes, QueuedFrames } from './outgoing.ts';
 import { RetainedSender } from './retained.ts';
@@ -53,6 +53,7 @@ const ENTRY_BYTES = 150;
 const WARN_EVERY_MS = 1000;
 
 export class NngOut implements Forwarding, QueueUser, PeerWatcher {
+  readonly skipsRepeats = false;
   options: SendingBridgeOptions;
   private readonly parts: BridgeParts;
   readonly link: SpLink;
@@ -63,14 +64,14 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
   private readonly frames: QueuedFrames;
   private readonly transients = new Transients();
   private readonly retained: RetainedSender;
-  private readonly catchUp: CatchUp;
-  private readonly lag: PeerLag;
   private client: LocalClient | null = null;
   private socket: DriverSocket | null = null;
   /** What the configuration says to do with a message that cannot leave at once. */
   private keeping: BridgeKeeping = 'plain';
   /** Whether it is `storing` while the store takes messages. */
   private mayStore = false;
+  /** From a peer's return to stored messages, until the queue is empty or drops one. */
+  private isCatchingUp = false;
   private greeted = false;
   private stopping = false;
   /** The socket's count of drops, as far as it has been reported. */
@@ -90,8 +91,6 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     this.frames = new QueuedFrames(parts);
     this.warn = limitLog(parts.log, () => parts.clock.mono(), WARN_EVERY_MS);
     this.queue = parts.queues.open(queueName(options), queueLimits(options, 0, false));
-    this.catchUp = new CatchUp(this.queue, parts.clock);
-    this.lag = new PeerLag(parts.clock);
     this.retained = new RetainedSender(parts, `nng:${options.name}`, () => this.sender.startReplay(false));
     this.sender = new FrameSender(this.queue, link, parts, {
       frameOf: (entry) => this.frameOf(entry),
@@ -149,6 +148,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
 
   peerUp(pipe: PipeView | null): void {
     this.policy();
+    this.isCatchingUp = this.options.type !== 'pub' && this.queue.depth > this.transients.count;
     // The peers of a push share the messages, so they get the retained ones only once.
     if (pipe !== null && (this.options.type !== 'push' || !this.greeted)) this.beginRetained(pipe);
     this.sender.peerUp(pipe);
@@ -221,7 +221,6 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
   stop(replaced: boolean): void {
     this.socket = null;
     this.sender.stop();
-    this.catchUp.stop();
     // The next instance sends the backlog, as long as that repeats nothing whose publisher is refused.
     if (!replaced || !this.keepsForAbsentPeer || this.transients.heldBytes > 0)
       this.dropTransient('stopped', UNSPECIFIED_ERROR);
@@ -263,13 +262,10 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
 
   /** Kept small, so that V8 inlines it into the loop over the messages of one read. */
   forward(rule: ForwardRule, from: Publication, qos: Qos): void {
-    const isDirect = wayOf(this.keeping, rule.options, from.qos, this.readiness) === 'direct';
+    if (this.mayStore && from.qos > 0 && this.writeThrough(rule, from)) return;
+    const isDirect = wayOf(this.keepingFor(from), rule.options, from.qos, this.readiness) === 'direct';
     if (this.retained.active) this.lineUpWithRetained(from, rule.priority, isDirect);
     if (!isDirect || !this.sendDirectly(rule, from)) this.keepOrDrop(rule, from, qos);
-  }
-
-  keeps(rule: ForwardRule, from: Publication): boolean {
-    return wayOf(this.keepingFor(from), rule.options, from.qos, 'away') === 'spooled';
   }
 
   // ---- from the queue
@@ -284,6 +280,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
   }
 
   dropped(cause: QueueDrop, count: number, envelope: Envelope | Entry | null): void {
+    this.isCatchingUp &&= cause !== 'overflow';
     const reason = this.rules.dropped(cause, count, envelope, this.queue.bytes);
     // Which of the entries that were not read are transient is unknown.
     if (envelope === null) this.transients.removeAll(UNSPECIFIED_ERROR);
@@ -313,7 +310,6 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
   }
 
   private sent(entry: Entry): void {
-    if (entry.stored && !this.hasSpool) this.catchUp.sentStored();
     const transient = this.transients.of(entry);
     // With a durable spool an acknowledgement promises more, so it waits for delivered().
     if (transient === undefined || transient.bytes === 0 || (this.hasSpool && this.queue.durable)) return;
@@ -324,7 +320,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
   private delivered(entry: Entry): void {
     if (this.transients.of(entry)?.bytes !== 0) this.rules.forwarded(entry);
     this.transients.remove(entry, SUCCESS, true);
-    this.catchUp.commit();
+    this.isCatchingUp &&= this.queue.length > 0;
   }
 
   // ---- inside
@@ -354,9 +350,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
    * The queue would drop its oldest messages instead, and so alarms with the pictures.
    */
   private hasRoomFor(from: Publication): boolean {
-    const { queue, link, options } = this;
-    const payloadBytes = from.payloadEnd - from.payloadStart;
-    if (this.lag.sheds(payloadBytes, link.away ? 0 : queue.bytes, options.sendBuffer)) return false;
+    const { queue } = this;
     // While the disk fails, a stored message would be acknowledged only when a peer has it.
     return queue.accepting && !queue.diskFails && !queue.isFullFor(from.message());
   }
@@ -374,11 +368,31 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     const needsRoom = this.isPerishable(from) || (rule.conflate && this.options.type !== 'pub');
     if (socket === null || (needsRoom && !socket.ready(head.length + end - start, rule.priority))) return false;
     if (!socket.send(head, bytes, start, end, shared, rule.labelFor(from))) return false;
-    rule.counters.forwarded.value++;
-    rule.counters.bytes.value += end - start;
-    from.trail?.note('sent', joinFrame(head, bytes, start, end));
+    rule.sent(from);
     if (socket.stats.dropped !== this.reported) this.reportPeerDrops(from);
-    if (this.catchUp.isOpen) this.catchUp.sentDirectly(from);
+    return true;
+  }
+
+  /**
+   * A shortcut for a message that is to be spooled; returns false if it does not apply. A frame that the kernel takes
+   * whole is as safe as its receipt could make it, so it enters the queue only if the kernel does not.
+   */
+  private writeThrough(rule: ForwardRule, from: Publication): boolean {
+    const { socket, sender } = this;
+    if (socket === null || !mayStore(rule.options) || this.retained.active || this.readiness !== 'ready') return false;
+    // Otherwise a crash would repeat older messages without this one, and the peer would end on an old value.
+    if (!this.queue.isEmptyOnDisk || !sender.dispatcher.flowing) return false;
+    rule.outgoing.make(from);
+    const { head, bytes, start, end, shared } = rule.outgoing;
+    const receipt = socket.sendNow(head, bytes, start, end, shared);
+    if (receipt === null) return false;
+    if (receipt.state() === 'taken' || !this.hasRoomFor(from)) rule.sent(from);
+    else {
+      this.noteVersion(rule, from);
+      sender.follow(from.message(), rule.envelope, rule.outgoing, receipt);
+      from.stored = true;
+      from.trail?.note('queued', joinFrame(head, bytes, start, end));
+    }
     return true;
   }
 
@@ -391,8 +405,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
   private enqueue(way: MessageWay, rule: ForwardRule, from: Publication, qos: Qos): void {
     if (from.trail !== null) rule.outgoing.make(from);
     const { head, bytes, start, end } = rule.outgoing;
-    if (rule.options.retain === 'retained')
-      rule.stamp(from, `.${from.retain ? '' : this.retained.versionOf(from.topic)}`);
+    this.noteVersion(rule, from);
     let isQueued: boolean;
     if (way === 'spooled') isQueued = this.spool(rule, from);
     else if (way === 'transient') isQueued = this.keepTransient(rule, from, qos);
@@ -400,6 +413,12 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     if (!isQueued) return;
     from.trail?.note('queued', joinFrame(head, bytes, start, end));
     this.sender.appended();
+  }
+
+  /** Labels the next entry for RetainedSender.isNewer(). */
+  private noteVersion(rule: ForwardRule, from: Publication): void {
+    if (rule.options.retain === 'retained')
+      rule.stamp(from, `.${from.retain ? '' : this.retained.versionOf(from.topic)}`);
   }
 
   private beginRetained(pipe: PipeView): void {
@@ -433,7 +452,8 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     const bytes = from.payloadEnd - from.payloadStart + ENTRY_BYTES;
     const shedding: Shedding = {
       maxBytes: sendBuffer,
-      burstBytes: this.socket?.kernelBytes,
+      // Behind the stored messages of an outage, live ones may take the spare memory.
+      burstBytes: this.isCatchingUp && !this.link.away ? Number.POSITIVE_INFINITY : this.socket?.kernelBytes,
       // But for the spool ahead of them, these frames would wait in a peer's queue, so they get as much room as there.
       countsWire: this.hasSpool && overflow !== 'block' && !this.link.away,
       dropsNewest: overflow === 'drop_newest',
@@ -516,7 +536,10 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     const wouldBlock =
       this.keepsForAbsentPeer && options.forwards.some(({ enable, conflate }) => enable && conflate !== true);
     const outage = this.hasSpool ? 'reset' : wouldBlock ? 'write' : 'hold';
-    for (const pipe of this.link.peers.keys()) pipe.inOutage?.(outage);
+    for (const pipe of this.link.peers.keys()) {
+      pipe.inOutage?.(outage);
+      pipe.awaitReading?.(this.hasSpool);
+    }
   }
 }
 

@@ -4,18 +4,19 @@
 //   2. A loss counts against a frame only if it was sent alone.
 //   3. A spool reaches subscribers at a limited rate, since sub0 drops what its short queue cannot hold.
 import { within } from '../../base/clock.ts';
-import { Fifo } from '../../base/collections/fifo.ts';
 import { TokenBucket } from '../../base/flow/token-bucket.ts';
 import { type Log, limitLog } from '../../base/log/log.ts';
 import { WakeUp } from '../../base/wake-up.ts';
+import type { Message } from '../../mqtt/message.ts';
 import { labelOf } from '../../queue/backlog.ts';
 import type { Delivery, DispatchTarget } from '../../queue/delivery.ts';
 import { Dispatcher } from '../../queue/dispatcher.ts';
-import type { Entry, Queue } from '../../queue/queue.ts';
+import type { Entry, Envelope, Queue } from '../../queue/queue.ts';
 import type { DriverSocket, PipeView, Receipt } from '../../sp/sp.ts';
 import { type BridgeParts, PROBATION_MS, type SpLink, STOCK_LIMIT_BYTES } from './link.ts';
 import type { FrameBytes } from './outgoing.ts';
 import type { RetainedSender } from './retained.ts';
+import { type SentFrame, UnconfirmedFrames } from './unconfirmed.ts';
 
 /**
  * Receipts are polled, at intervals as long as the oldest frame has waited so far. So a quick peer is noticed at once,
@@ -45,14 +46,6 @@ export interface SenderUser {
   readonly retained: Pick<RetainedSender, 'active' | 'holds' | 'send'>;
 }
 
-interface SentFrame {
-  readonly delivery: Delivery;
-  readonly bytes: number;
-  readonly receipt: Receipt;
-  readonly sentMs: number;
-  readonly isAlone: boolean;
-}
-
 /** The rate limit while a spool is sent. New messages go on top of it, or it might never empty. */
 interface Replay {
   readonly bucket: TokenBucket;
@@ -71,7 +64,7 @@ export class FrameSender implements DispatchTarget {
   private socket: DriverSocket | null = null;
   /** The frame of the entry just accepted. */
   private frame: FrameBytes | null = null;
-  private unconfirmed = new Fifo<SentFrame>();
+  private readonly unconfirmed = new UnconfirmedFrames();
   /** Monotonic time before which nothing is sent: a peer is on probation, or a frame goes alone. 0 = none. */
   private quietUntilMs = 0;
   /** When a frame that must go alone stops waiting for the others; 0 = none waits. */
@@ -147,6 +140,14 @@ export class FrameSender implements DispatchTarget {
     this.dispatcher.pump();
   }
 
+  /** Waits for the receipt of a message that was sent past the empty queue, as if it had gone through. */
+  follow(message: Message, envelope: Envelope, frame: FrameBytes, receipt: Receipt): void {
+    const delivery = this.dispatcher.pass(message, envelope, 0);
+    // SP has no exchange to resume, so a frame that is lost waits again like any other, and may expire.
+    this.queue.mark(delivery.entry, 'queued', 0);
+    this.expect({ delivery, bytes: sizeOf(frame), receipt, sentMs: this.parts.clock.mono(), isAlone: false });
+  }
+
   /** Resolves when nothing more can be sent, or after `deadlineMs`. */
   async finish(deadlineMs: number): Promise<void> {
     if (this.queue.length === 0 || this.link.away || deadlineMs <= 0) return;
@@ -173,7 +174,7 @@ export class FrameSender implements DispatchTarget {
     const { socket } = this;
     if (socket === null || this.link.away || this.undecided || this.isQuiet() || this.allowance() < 1) return false;
     // The next poll puts lost frames back, and they go first.
-    if (this.unconfirmed.peek()?.receipt.state() === 'lost') return false;
+    if (this.unconfirmed.anyLost) return false;
     const frame = this.user.frameOf(entry);
     this.frame = frame;
     if (frame === null) this.finished?.();
@@ -194,14 +195,8 @@ export class FrameSender implements DispatchTarget {
     this.clearByMs = 0;
     if (replay !== null && replay.newCount > 0) replay.newCount--;
     else replay?.bucket.take(1);
-    if (this.expectsReceipt(entry, sentMs)) this.queue.expectDone(entry);
-    this.unconfirmed.push({ delivery, bytes: sizeOf(frame), receipt, sentMs, isAlone: together === 1 });
+    this.expect({ delivery, bytes: sizeOf(frame), receipt, sentMs, isAlone: together === 1 });
     this.user.sent(entry);
-    // If the connection takes the frame at the end of this turn, the store never has to write it.
-    this.soon ??= setImmediate(() => {
-      this.soon = null;
-      this.confirm();
-    });
     return true;
   }
 
@@ -235,7 +230,7 @@ export class FrameSender implements DispatchTarget {
 
   /** Whether a frame may go alone now. */
   private isClear(): boolean {
-    if (this.unconfirmed.length === 0) return true;
+    if (this.unconfirmed.isEmpty) return true;
     this.clearByMs ||= this.parts.clock.mono() + ALONE_MS;
     return !this.wakeUp.waitsUntil(this.clearByMs);
   }
@@ -263,41 +258,38 @@ export class FrameSender implements DispatchTarget {
 
   // ---- receipts
 
-  /** Whether a frame that is sent now will probably be confirmed at once. One of a new size goes on trial first. */
-  private expectsReceipt(entry: Entry, nowMs: number): boolean {
-    const oldest = this.unconfirmed.peek();
-    if (oldest !== undefined && (nowMs - oldest.sentMs >= BEHIND_MS || this.isUnproven(oldest.delivery.entry)))
+  private expect(sent: SentFrame): void {
+    if (this.isQuick(sent)) this.queue.expectDone(sent.delivery.entry);
+    this.unconfirmed.add(sent);
+    // If the connection takes the frame at the end of this turn, the store never has to write it.
+    this.soon ??= setImmediate(() => {
+      this.soon = null;
+      this.confirm();
+    });
+  }
+
+  /** Whether a frame that has just been sent will probably be confirmed at once. One of a new size goes on trial. */
+  private isQuick({ delivery, receipt, sentMs }: SentFrame): boolean {
+    const oldest = this.unconfirmed.aheadOf(receipt);
+    if (oldest !== undefined && (sentMs - oldest.sentMs >= BEHIND_MS || this.isUnproven(oldest.delivery.entry)))
       return false;
-    return !this.isUnproven(entry);
+    return !this.isUnproven(delivery.entry);
   }
 
   /** Reports the frames at the front that peers have; the others are polled. */
   private confirm(): void {
     const { unconfirmed } = this;
-    for (let first = unconfirmed.peek(); first?.receipt.state() === 'taken'; first = unconfirmed.peek()) {
-      unconfirmed.shift();
-      this.delivered(first);
-    }
+    for (let sent = unconfirmed.shiftTaken(); sent !== undefined; sent = unconfirmed.shiftTaken()) this.delivered(sent);
     this.dispatcher.pump();
-    const oldest = this.unconfirmed.peek();
-    if (oldest === undefined || this.socket === null) return;
-    const waitedMs = this.parts.clock.mono() - oldest.sentMs;
+    if (unconfirmed.isEmpty || this.socket === null) return;
+    const waitedMs = this.parts.clock.mono() - unconfirmed.waitingSinceMs;
     this.poll.after(Math.min(POLL.maxMs, Math.max(POLL.leastMs, waitedMs)));
   }
 
   /** Checks every receipt. */
   private look(): void {
-    const all = this.unconfirmed;
-    const taken: SentFrame[] = [];
-    const lost: SentFrame[] = [];
-    let closing = false;
-    this.unconfirmed = new Fifo();
-    for (const sent of all) {
-      const state = sent.receipt.state();
-      if (state === 'waiting') this.unconfirmed.push(sent);
-      else (state === 'taken' ? taken : lost).push(sent);
-      closing ||= state === 'waiting' && this.undecided && sent.receipt.closing?.() === true;
-    }
+    const { taken, lost } = this.unconfirmed.removeDecided();
+    const closing = this.undecided && this.unconfirmed.anyClosing;
     // A released publisher may bring more, which must not pass the lost frames.
     this.undecided ||= lost.length > 0;
     for (const sent of taken) this.delivered(sent);

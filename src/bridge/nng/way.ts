@@ -31,11 +31,11 @@ export function wayOf(keeping: BridgeKeeping, rule: WayRule, publishedQos: Qos, 
   // A written `qos` asks for the spool even for QoS 0. Otherwise a camera must not fill it and block the others.
   const isKept = (rule.asPublished === true ? qos : rule.qos) > 0 && rule.conflate !== true;
   const isSpoolsRule = (keeping === 'spool' || keeping === 'full spool') && isKept;
-  // What a spool has acknowledged stays there until a peer has it.
+  // What the store may take stays in the queue until a peer has it, however ready that peer seems.
+  if (keeping === 'storing' && publishedQos > 0 && mayStore(rule)) return 'spooled';
   if (peers === 'ready' && !(isSpoolsRule && qos > 0)) return 'direct';
   if (peers === 'away' && !keepsForAbsent(keeping)) return 'dropped';
   if (isSpoolsRule && keeping === 'spool') return 'spooled';
-  if (keeping === 'storing' && publishedQos > 0 && mayStore(rule)) return 'spooled';
   return qos === 0 || rule.conflate === true || keeping === 'plain' ? 'backlog' : 'transient';
 }
 

@@ -61,7 +61,7 @@ const CONFLATED_ONLY: Shedding = { maxBytes: 0, dropsNewest: false, reason: 'ove
 export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarget, Flushable {
   options: ReqBridgeOptions;
   dirty = false;
-  readonly keepsForAbsentPeer = true;
+  readonly skipsRepeats = true;
   private readonly parts: BridgeParts;
   readonly link: SpLink;
   private readonly warn: Log;
@@ -222,10 +222,6 @@ export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarg
     // This job needs no commit, but it is queued behind one that waits for a slow, shared commit. Ask for one now.
     if (this.gotJobWithoutId && this.committed === null) this.commit();
     if (queue.online) this.readable();
-  }
-
-  keeps({ conflate }: ForwardRule): boolean {
-    return !conflate;
   }
 
   dropped(reason: QueueDrop, count: number, envelope: Envelope | null): void {

@@ -199,8 +199,8 @@ function newFault(before: SiteReport, now: SiteReport, changed: readonly string[
   if (now.trial?.problem) return now.trial.problem;
   if (now.duplicate === true) return PHRASES.twin;
   // A stall shows long after its cause, and comes and goes with a receiver such as a periodic job.
-  const isStall = (problem: string): boolean => problem === PHRASES.stalled || problem === PHRASES.nothingTaken;
-  const suspects = now.degraded.filter(({ part, problem }) => !isStall(problem) || changed.includes(part));
+  const stalls: readonly string[] = [PHRASES.stalled, PHRASES.nothingTaken, PHRASES.peerBehind];
+  const suspects = now.degraded.filter(({ part, problem }) => !stalls.includes(problem) || changed.includes(part));
   const fault = suspects.find(({ part }) => !before.degraded.some((old) => old.part === part));
   if (fault !== undefined) return `${fault.part} became degraded: ${fault.problem}`;
   // A queue that loses only one topic to the broker's rights is not degraded.

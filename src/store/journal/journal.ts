@@ -237,6 +237,10 @@ export class DurableJournal implements Journal {
     return this.known(key)?.find(sequence) === null;
   }
 
+  isRemoving(key: string): boolean {
+    return (this.known(key)?.removal?.place ?? GONE) !== GONE;
+  }
+
   receiverLeft(key: string): void {
     const slot = this.known(key);
     if (slot !== undefined) this.committer.receiverLeft(slot);

@@ -1,4 +1,5 @@
-// A retained command that an MQTT bridge fetches again after each break of the line is one job.
+// A retained command that an MQTT bridge fetches again after each break of the line is one job. A process behind a
+// `push` may have restarted meanwhile, so it gets the value again, as any subscriber does.
 import { expect, onTestFinished, test } from 'vitest';
 import { Site } from '../../gateway/site.ts';
 import { untilCount } from '../../harness/wait.ts';
@@ -29,15 +30,15 @@ test.for([4, 5])('with protocol version %i, only a new value or a new publish is
     await box.start(conf);
     await untilCount(fetched, 1);
   }
-  expect(jobs()).toEqual([1, 1]);
+  expect(jobs()).toEqual([1, 4]);
   await operator.publish('cmd/valve', 'open', true);
   await untilCount(fetched, 2);
-  expect(jobs()).toEqual([2, 2]);
+  expect(jobs()).toEqual([2, 5]);
   await box.stop();
   await operator.publish('cmd/valve', 'closed', true);
   await box.start(conf);
   await untilCount(fetched, 1);
-  expect(jobs()).toEqual([3, 3]);
+  expect(jobs()).toEqual([3, 6]);
 });
 
 test('a rule that is added later gets a value that was retained here before, once', async () => {
@@ -58,5 +59,5 @@ test('a rule that is added later gets a value that was retained here before, onc
   expect(await jobsWith([])).toEqual([0, 0]);
   expect(await jobsWith(both.slice(0, 1))).toEqual([1, 0]);
   expect(await jobsWith(both)).toEqual([1, 1]);
-  expect(await jobsWith(both)).toEqual([1, 1]);
+  expect(await jobsWith(both)).toEqual([1, 2]);
 });

@@ -29,7 +29,7 @@ test.for([
   ['blocking', 'QoS 0', 'direct backlog backlog'],
   ['blocking', 'conflated', 'direct backlog backlog'],
   ['blocking', 'QoS 1 under a rule without qos', 'direct backlog backlog'],
-  ['storing', 'QoS 1 under a rule without qos', 'direct spooled spooled'],
+  ['storing', 'QoS 1 under a rule without qos', 'spooled spooled spooled'],
   ['storing', 'QoS 0 under a rule without qos', 'direct backlog backlog'],
   ['storing', 'QoS 1 under a rule of QoS 0', 'direct backlog backlog'],
   ['storing', 'QoS 1', 'direct transient transient'],

@@ -35,6 +35,30 @@ test.for([
   expect([problems(), peer.got]).toEqual([[], upTo(3)]);
 });
 
+test.for([
+  ['push', '', [PHRASES.peerBehind]],
+  ['pair', '', [PHRASES.peerBehind]],
+  ['push', 'spool = 100MB', []],
+] as const)('a worker of %s (%s) that reads, but stays 30 s behind, gives %j', async ([kind, more, expected]) => {
+  const { rig, join, publish, problems } = await bridgeOf(kind, more);
+  publish(200, 1, 30_000);
+  await rig.pass(25);
+  const peer = await join();
+  const seen: string[][] = [];
+  peer.reads = false;
+  publish(200, 1, 30_000);
+  for (let step = 0; step < 8; step++) {
+    await rig.pass(5);
+    peer.catchUp();
+    seen.push(problems());
+  }
+  expect([seen[3], seen[7]]).toEqual([[], expected]);
+  peer.reads = true;
+  peer.catchUp();
+  await rig.pass(3);
+  expect([problems(), peer.got]).toEqual([[], upTo(400)]);
+});
+
 describe.for(Object.keys(KINDS) as Kind[])('an idle peer of %s', (kind) => {
   test('is shown as silent and not counted, until it answers again', async () => {
     const { rig, join, told, problems, peerCount } = await bridgeOf(kind);

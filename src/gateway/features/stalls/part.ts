@@ -1,7 +1,7 @@
 // The one rule for a stall: something waits for a part, and nothing has moved for half a minute, or for the part's own
 // timeout if that is longer. It only reads counters (samples.ts), so it costs a message nothing, and it sees a part
-// that does not know that it is stuck. It reports, and changes nothing. The table in
-// docs/guides/monitoring.md says what it must report.
+// that does not know that it is stuck. It reports, and changes nothing. It also names a worker that moves, but stays
+// that far behind. The table in docs/guides/monitoring.md says what it must report.
 import type { Timer } from '../../../base/clock.ts';
 import { PHRASES } from '../../../base/text/phrases.ts';
 import type { BridgeStatus } from '../../../bridge/bridge.ts';
@@ -21,7 +21,7 @@ const STALLED = {
   unit: 'none',
 } as const;
 
-export interface StallParts extends SampledParts, Pick<Common, 'clock' | 'log'> {
+export interface StallParts extends SampledParts, Pick<Common, 'log'> {
   /** What the parts report themselves. That names a cause, so a stall adds nothing to it. */
   readonly ownFaults: () => readonly Degradation[];
 }
@@ -35,6 +35,8 @@ export interface BridgeProgress {
 interface Standstill extends ProgressSample {
   /** Counted in looks, so that the time for which the process was suspended is left out. */
   readonly stillMs: number;
+  /** For how long it has had a `lagMs` without a stall. A peer that returns to old messages has time to catch up. */
+  readonly laggingMs: number;
 }
 
 export class StallsPart implements Part {
@@ -73,12 +75,14 @@ export class StallsPart implements Part {
   }
 
   faults(): Degradation[] {
-    const stalled = [...this.stalled.keys()].filter((part) => this.stalled.get(part));
-    const known = stalled.length === 0 ? [] : this.parts.ownFaults().map(({ part }) => part);
-    return stalled.flatMap((part) => (known.includes(part) ? [] : { part, problem: this.problemOf(part) }));
+    const behind = [...this.lanes.values()].filter(isBehind).map(({ part }) => part);
+    const faulty = [...this.stalled.keys()].filter((part) => this.stalled.get(part) || behind.includes(part));
+    const known = faulty.length === 0 ? [] : this.parts.ownFaults().map(({ part }) => part);
+    return faulty.flatMap((part) => (known.includes(part) ? [] : { part, problem: this.problemOf(part) }));
   }
 
   private problemOf(part: string): string {
+    if (!this.stalled.get(part)) return PHRASES.peerBehind;
     const isCertain = [...this.lanes.values()].some((lane) => lane.part === part && isStall(lane) && !lane.isHidden);
     return isCertain ? PHRASES.stalled : PHRASES.nothingTaken;
   }
@@ -108,7 +112,9 @@ export class StallsPart implements Part {
       const isStill = isWaiting && last?.isWaiting === true && moved === last.moved;
       // A new connection may bring a longer timeout, but only progress ends a stall.
       const timeoutMs = isStill && isStall(last) ? 0 : sample.isHidden ? HIDDEN_STALL_MS : sample.timeoutMs;
-      const now = { ...sample, timeoutMs, stillMs: isStill ? last.stillMs + elapsedMs : 0 };
+      const stillMs = isStill ? last.stillMs + elapsedMs : 0;
+      const isLagging = sample.lagMs !== undefined && last?.lagMs !== undefined && stillMs < STALL_MS;
+      const now = { ...sample, timeoutMs, stillMs, laggingMs: isLagging ? last.laggingMs + elapsedMs : 0 };
       this.lanes.set(`${part} ${lane}`, now);
       if (this.stalled.get(part) === true) continue;
       this.stalled.set(part, isStall(now));
@@ -126,6 +132,10 @@ export class StallsPart implements Part {
       if (!this.stalled.has(part)) metrics.drop({ component: part });
     }
   }
+}
+
+function isBehind({ lagMs = 0, laggingMs }: Standstill): boolean {
+  return Math.min(lagMs, laggingMs) >= STALL_MS;
 }
 
 function isSuspect({ stillMs, isHidden }: Standstill): boolean {

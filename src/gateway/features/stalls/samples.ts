@@ -1,19 +1,22 @@
 // What "waits" and "moves" mean for each kind of part, in terms of its public counters. A message that is dropped or
 // sent again has not moved. Sessions are left out, since a device may be away.
 
+import type { Clock } from '../../../base/clock.ts';
 import type { Metrics } from '../../../base/metrics.ts';
 import { addonReceivers, receiverBlockOf } from '../../../base/receivers.ts';
 import type { BridgeStatus } from '../../../bridge/bridge.ts';
 import { BRIDGE_METRICS } from '../../../bridge/counters.ts';
-import { isPlainPub } from '../../../bridge/nng/way.ts';
+import { isPlainPub, keepingOf } from '../../../bridge/nng/way.ts';
 import type { Engine } from '../../../broker/broker.ts';
 import type { Config } from '../../../config/config.ts';
+import { oldestAgeMs } from '../../../queue/forecast.ts';
 import type { Queue } from '../../../queue/queue.ts';
 import type { PipeView } from '../../../sp/sp.ts';
 import { bridgePath } from '../../bridging.ts';
 import { UplinkTimeout } from './uplink.ts';
 
 export interface SampledParts {
+  readonly clock: Clock;
   readonly metrics: Metrics;
   readonly current: { readonly config: Config };
   readonly broker: () => Engine;
@@ -32,6 +35,8 @@ export interface ProgressSample {
   readonly timeoutMs: number;
   /** The receiver's reading cannot be seen, so a very slow one looks like one that hangs. */
   readonly isHidden?: boolean;
+  /** For a connected receiver that nobody has allowed to fall behind: the age of the oldest message that waits. */
+  readonly lagMs?: number;
 }
 
 export function partOf({ type, name }: BridgeStatus): string {
@@ -91,7 +96,10 @@ export class ProgressSampler {
       const waitingBytes = this.parts.metrics.value(BRIDGE_METRICS.queued.name, { bridge: name, type }) ?? 0;
       const isStranded = (type === 'push' || type === 'pair') && reachable.length === 0 && waitingBytes > 0;
       const isUnheard = isPlainPub(options) && reachable.length === 0 && !isHidden;
-      yield { ...queued, isWaiting: (queued.isWaiting && !isAllSent && !isUnheard) || isStranded, moved, isHidden };
+      const isWaiting = (queued.isWaiting && !isAllSent && !isUnheard) || isStranded;
+      const isDefault = 'forwards' in options && options.type !== 'mqtt' && keepingOf(options) === 'blocking';
+      const mayLag = isDefault && queue !== null && queue.length > 0 && reachable.length > 0;
+      yield { ...queued, isWaiting, moved, isHidden, lagMs: mayLag ? oldestAgeMs(queue, this.parts.clock) : undefined };
       yield* lanes;
     }
   }

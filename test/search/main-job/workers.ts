@@ -1,0 +1,97 @@
+// Drawn stories of a `push` bridge with a store. Its workers hang, lag and are killed, and the gateway is stopped and
+// killed. A default bridge may lose only what the socket of a killed worker held, and a spool nothing.
+import { readFileSync } from 'node:fs';
+import { setTimeout as pause } from 'node:timers/promises';
+import { KillGateway, type Program } from '../../harness/kill-gateway.ts';
+import { freePort } from '../../harness/port.ts';
+import { Random } from '../../harness/random.ts';
+import { poll, until } from '../../harness/wait.ts';
+import { publishAll } from '../defaults/sources.ts';
+import { type Pace, Puller } from './puller.ts';
+
+const STEPS = 5;
+const PACES: readonly Pace[] = ['quick', 'slow', 'hung', 'hung'];
+const EVENTS = ['none', 'worker is killed', 'worker is killed', 'stop', 'kill'] as const;
+/** Counts and sizes. The last two overflow a socket's buffer. */
+const BURSTS = [
+  [5, 200],
+  [3000, 200],
+  [40, 65_536],
+] as const;
+
+export interface WorkerStory {
+  readonly told: string[];
+  readonly faults: string[];
+}
+
+/** Eight seeds in a row cover every combination of spool, mode and transport. */
+export async function playWorkers(program: Program, seed: number): Promise<WorkerStory> {
+  const random = new Random(seed);
+  const [hasSpool, dials, isTcp] = [1, 2, 4].map((bit) => (seed & bit) !== 0);
+  const gateway = new KillGateway(program, '');
+  const place = async (name: string) => (isTcp ? await freePort() : `${gateway.folder}/${name}`);
+  const places = [await place('a')];
+  if (random.below(2) === 0) places.push(dials ? await place('b') : places[0]);
+  const urls = [...new Set(places)].map((where) => (isTcp ? `tcp://127.0.0.1:${where}` : `ipc://${where}`));
+  const keys = `mode = ${dials ? 'dial' : 'listen'}, push_url = ${JSON.stringify(urls)}, spool = ${hasSpool ? '1GB' : 0}`;
+  gateway.conf = `listeners.tcp.bind = "127.0.0.1:0", persistence.path = "{dir}/t.db"
+    bridges.nng.push.w { enable = true, ${keys}, forwards = [{ local_topic = "in/#", frame = payload }] }`;
+  const workers = places.map((where) => new Puller(where));
+  const told = [`${workers.length} workers, ${keys}`];
+  const excused = new Set<number>();
+  let [sent, mayRepeat] = [0, false];
+
+  const publish = (count: number, bytes: number): Promise<void> =>
+    publishAll(
+      gateway.port,
+      'in/a',
+      Array.from({ length: count }, () => `${sent++}`.padEnd(bytes)),
+    );
+  const kill = async (worker: Puller): Promise<void> => {
+    if (hasSpool || dials) return worker.kill();
+    // A gateway that ran meanwhile would fill the socket again.
+    gateway.signal('SIGSTOP');
+    await until(() => readFileSync(`/proc/${gateway.pid}/stat`, 'utf8').includes(') T '));
+    for (const number of worker.heldFrames()) excused.add(number);
+    worker.kill();
+    gateway.signal('SIGCONT');
+  };
+  const missing = (): number[] => {
+    const got = new Set(workers.flatMap((worker) => worker.got));
+    return Array.from({ length: sent }, (_, i) => i).filter((number) => !got.has(number) && !excused.has(number));
+  };
+
+  try {
+    for (const worker of workers) await (dials ? worker.listen() : worker.dial());
+    await gateway.start();
+    await until(() => workers.every((worker) => worker.isConnected));
+    await publish(4, 200);
+    await until(() => missing().length === 0);
+    // Frames that follow the first ones closely are stored in any case.
+    await pause(600);
+    for (let step = 0; step < STEPS; step++) {
+      for (const worker of workers) worker.pace = random.pick(PACES);
+      const [[count, bytes], event, victim] = [random.pick(BURSTS), random.pick(EVENTS), random.pick(workers)];
+      told.push(`${workers.map(({ pace }) => pace)}: ${count} of ${bytes} bytes, then ${event}`);
+      await publish(count, bytes);
+      mayRepeat ||= event !== 'none';
+      if (event === 'worker is killed') await kill(victim);
+      else if (event !== 'none') await gateway[event]().then(() => gateway.start());
+      await pause(random.below(300));
+    }
+    for (const worker of workers) worker.pace = 'quick';
+    const progress = (): number => workers.reduce((sum, { got }) => sum + got.length, 0);
+    await poll(() => missing().length === 0, { patienceMs: 20_000, progress });
+    const [lost, all] = [missing(), workers.flatMap(({ got }) => got)];
+    const firsts = [...new Set(all)].filter((number) => !excused.has(number));
+    const faults = [
+      lost.length > 0 && `${lost.length} of ${sent} are lost, from ${lost[0]}`,
+      !mayRepeat && firsts.length < all.length && `${all.length - firsts.length} came twice`,
+      workers.length === 1 && firsts.some((number, i) => number < firsts[i - 1]) && 'the order is broken',
+    ];
+    return { told, faults: faults.filter((fault) => fault !== false) };
+  } finally {
+    for (const worker of workers) worker.close();
+    await gateway.remove();
+  }
+}
