@@ -100,6 +100,7 @@ export class Site {
   async remove(): Promise<void> {
     for (const wire of this.wires) wire.destroy();
     await this.stop();
-    rmSync(this.folder, { recursive: true, force: true });
+    // On a fake clock, a stop may give up on the store while its thread still closes the files.
+    rmSync(this.folder, { recursive: true, force: true, maxRetries: 10 });
   }
 }

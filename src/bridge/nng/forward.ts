@@ -180,11 +180,16 @@ export class ForwardRule implements LocalReceiver, PriorityRule {
   }
 
   /** Counts the frame that was last made, which has gone to a peer past the queue. */
-  sent({ trail }: Publication): void {
-    const { head, bytes, start, end } = this.outgoing;
+  sent(from: Publication): void {
     this.counters.forwarded.value++;
-    this.counters.bytes.value += end - start;
-    trail?.note('sent', joinFrame(head, bytes, start, end));
+    this.counters.bytes.value += this.outgoing.end - this.outgoing.start;
+    this.note(from, 'sent');
+  }
+
+  /** Shows that frame to an operator who follows its message. */
+  note({ trail }: Publication, text: string): void {
+    const { head, bytes, start, end } = this.outgoing;
+    trail?.note(text, joinFrame(head, bytes, start, end));
   }
 
   drop(reason: DropReason, { topic, origin }: Pick<Publication, 'topic' | 'origin'>): void {

@@ -29,7 +29,6 @@ import { describe, type Forwarding, type ForwardRule, ForwardRules } from './for
 import { type BridgeParts, type PeerWatcher, queueName, type SpLink } from './link.ts';
 import { type FrameBytes, QueuedFrames } from './outgoing.ts';
 import { RetainedSender } from './retained.ts';
-import { joinFrame } from './rules.ts';
 import { FrameSender } from './sender.ts';
 import { Transients } from './transients.ts';
 import {
@@ -263,9 +262,13 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
   /** Kept small, so that V8 inlines it into the loop over the messages of one read. */
   forward(rule: ForwardRule, from: Publication, qos: Qos): void {
     if (this.mayStore && from.qos > 0 && this.writeThrough(rule, from)) return;
-    const isDirect = wayOf(this.keepingFor(from), rule.options, from.qos, this.readiness) === 'direct';
-    if (this.retained.active) this.lineUpWithRetained(from, rule.priority, isDirect);
-    if (!isDirect || !this.sendDirectly(rule, from)) this.keepOrDrop(rule, from, qos);
+    const keeping = this.keepingFor(from);
+    const way = wayOf(keeping, rule.options, from.qos, this.readiness);
+    if (this.retained.active) this.lineUpWithRetained(from, rule.priority, way === 'direct');
+    if (way === 'dropped') rule.drop('no-peer', from);
+    else if (way !== 'direct') this.enqueue(way, rule, from, qos);
+    else if (!this.sendDirectly(rule, from))
+      this.enqueue(wayOf(keeping, rule.options, from.qos, 'busy'), rule, from, qos);
   }
 
   // ---- from the queue
@@ -391,27 +394,20 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
       this.noteVersion(rule, from);
       sender.follow(from.message(), rule.envelope, rule.outgoing, receipt);
       from.stored = true;
-      from.trail?.note('queued', joinFrame(head, bytes, start, end));
+      rule.note(from, 'queued');
     }
     return true;
   }
 
-  private keepOrDrop(rule: ForwardRule, from: Publication, qos: Qos): void {
-    const way = wayOf(this.keepingFor(from), rule.options, from.qos, this.link.away ? 'away' : 'busy');
-    if (way === 'dropped') rule.drop('no-peer', from);
-    else this.enqueue(way, rule, from, qos);
-  }
-
   private enqueue(way: MessageWay, rule: ForwardRule, from: Publication, qos: Qos): void {
     if (from.trail !== null) rule.outgoing.make(from);
-    const { head, bytes, start, end } = rule.outgoing;
     this.noteVersion(rule, from);
     let isQueued: boolean;
     if (way === 'spooled') isQueued = this.spool(rule, from);
     else if (way === 'transient') isQueued = this.keepTransient(rule, from, qos);
     else isQueued = this.keepInBacklog(rule, from);
     if (!isQueued) return;
-    from.trail?.note('queued', joinFrame(head, bytes, start, end));
+    rule.note(from, 'queued');
     this.sender.appended();
   }
 
