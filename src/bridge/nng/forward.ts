@@ -25,7 +25,7 @@ import { Stamper, stampOf, withoutStamp } from '../mqtt/stamps.ts';
 import { DelimiterCheck } from './delimiter.ts';
 import type { BridgeParts, SpLink } from './link.ts';
 import { labelOf, Outgoing } from './outgoing.ts';
-import { OwedValues } from './owed.ts';
+import type { OwedValues } from './owed.ts';
 import { joinFrame } from './rules.ts';
 import { type OfferedMessage, whySkipped } from './selection.ts';
 import { StormWatch } from './storm.ts';
@@ -42,8 +42,8 @@ export interface Forwarding extends Pick<QueueUser, 'promoted'> {
   readonly options: NngBridgeOptions;
   readonly link: Pick<SpLink, 'mistake'>;
   readonly queue: Pick<Queue, 'name' | 'prioritize'>;
-  /** Whether a retained value that an MQTT bridge has only fetched again is left out. */
-  readonly skipsRepeats: boolean;
+  /** If it has this, it leaves out a retained value that an MQTT bridge has only fetched again, unless that is owed. */
+  readonly owed?: OwedValues;
   /** As in LocalReceiver. */
   readonly stores: boolean;
   readonly accepting: boolean;
@@ -77,17 +77,8 @@ export class ForwardRule implements LocalReceiver, PriorityRule {
   private readonly stamper: Stamper | null;
   /** A result has the time of its message, so the entries keep that. */
   private readonly hasResults: boolean;
-  private readonly owed: OwedValues;
 
-  constructor(
-    index: number,
-    options: NotedRule,
-    out: Forwarding,
-    parts: BridgeParts,
-    counters: RuleCounters,
-    owed: OwedValues,
-  ) {
-    this.owed = owed;
+  constructor(index: number, options: NotedRule, out: Forwarding, parts: BridgeParts, counters: RuleCounters) {
     this.index = index;
     this.options = options;
     this.out = out;
@@ -146,8 +137,7 @@ export class ForwardRule implements LocalReceiver, PriorityRule {
       if (skipped === 'loop') this.drop('loop', publication);
       return;
     }
-    const wasOwed = this.owed.settle(this, publication.topic);
-    if (this.out.skipsRepeats && !this.conflate && !wasOwed && isFetchedAgain(publication)) {
+    if (this.out.owed?.settle(this, publication.topic) === false && !this.conflate && isFetchedAgain(publication)) {
       publication.trail?.note('not sent again: the bridge has only fetched the same retained value');
       return;
     }
@@ -222,7 +212,6 @@ export class ForwardRules {
   private readonly out: Forwarding;
   private readonly parts: BridgeParts;
   private readonly warn: Log;
-  private readonly owed: OwedValues;
   private readonly counters = new Map<number, RuleCounters>();
   private client: LocalClient | null = null;
   private subscriptions: LocalSubscription[] = [];
@@ -230,7 +219,6 @@ export class ForwardRules {
   constructor(out: Forwarding, parts: BridgeParts) {
     this.out = out;
     this.parts = parts;
-    this.owed = new OwedValues(out.queue.name, parts);
     this.warn = limitLog(parts.log, () => parts.clock.mono(), WARN_EVERY_MS);
   }
 
@@ -239,7 +227,7 @@ export class ForwardRules {
     this.unsubscribe();
     this.client = client;
     this.list = rules.flatMap((options, index) => (options.enable ? [this.make(index, options)] : []));
-    this.owed.update(this.out.skipsRepeats ? this.list : []);
+    this.out.owed?.update(this.list);
     this.out.queue.prioritize({
       list: this.list,
       rulesOf: (topic, envelope) => this.rulesOf(topic, envelope),
@@ -262,7 +250,7 @@ export class ForwardRules {
   /** @param index its position in the configuration; -1 for none */
   make(index: number, options: NotedRule): ForwardRule {
     const counters = this.countersOf(index < 0 ? NO_RULE : index);
-    return new ForwardRule(index, options, this.out, this.parts, counters, this.owed);
+    return new ForwardRule(index, options, this.out, this.parts, counters);
   }
 
   countersOf(tag: number): RuleCounters {

@@ -52,7 +52,6 @@ const ENTRY_BYTES = 150;
 const WARN_EVERY_MS = 1000;
 
 export class NngOut implements Forwarding, QueueUser, PeerWatcher {
-  readonly skipsRepeats = false;
   options: SendingBridgeOptions;
   private readonly parts: BridgeParts;
   readonly link: SpLink;
