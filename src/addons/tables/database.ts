@@ -44,10 +44,17 @@ export interface DatabaseColumn {
   readonly grant?: string;
   /** The members of MySQL's ENUM or SET, which takes any other number for a member's position. */
   readonly members?: readonly string[];
+  /** It is NOT NULL: `always` if it has no default either, so that every INSERT must give it a value. */
+  readonly needsValue?: 'always' | 'if-named';
   /** The database computes it. */
   readonly isGenerated?: boolean;
   /** A serial for which a row gives the value of the row that it replaces, so that no new one is used up. */
   readonly isKept?: boolean;
+}
+
+/** DatabaseColumn.needsValue, as a part of its column. */
+export function needOf(isNotNull: boolean, hasDefault: boolean): Pick<DatabaseColumn, 'needsValue'> {
+  return isNotNull ? { needsValue: hasDefault ? 'if-named' : 'always' } : {};
 }
 
 export interface TableLayout {

@@ -2,11 +2,11 @@
 import type { Clock } from '../../base/clock.ts';
 import { JOB_ID, ROW_ID, TIME } from '../../formats/row.ts';
 import {
-  alignColumns,
   type BoundRow,
   type BoundValue,
   type DatabaseColumn,
   keyColumnsIn,
+  needOf,
   type RowCondition,
   RowError,
   rowAt,
@@ -21,7 +21,7 @@ import {
   whereOf,
 } from './database.ts';
 import { bytesOf, MysqlConnection, type MysqlFailure } from './mysql-connection.ts';
-import { assignedBy, assignment, keyOf, replaces, type Upsert } from './newest.ts';
+import { assignedBy, assignment, keyOf, replaces, tuplesOf, type Upsert } from './newest.ts';
 
 /** Data exception, integrity constraint, check option, and a trigger's SIGNAL. */
 const REFUSED_STATES = /^(22|23|44|45)/;
@@ -76,7 +76,7 @@ const KINDS: readonly (readonly [RegExp, Omit<DatabaseColumn, 'name'>])[] = [
 ];
 
 type ShownKey = Readonly<Record<'Non_unique' | 'Key_name' | 'Column_name', unknown>>;
-type ShownColumn = Readonly<Record<'Field' | 'Type' | 'Extra', string>>;
+type ShownColumn = Readonly<Record<'Field' | 'Type' | 'Null' | 'Extra', string> & { Default: unknown }>;
 
 class MysqlTable implements TableDatabase {
   /** No type holds both every fraction and every integer of 64 bits. A value that the chosen one lacks is refused. */
@@ -105,7 +105,7 @@ class MysqlTable implements TableDatabase {
     const keys = await this.run<ShownKey>(`SHOW INDEX FROM ${table}`);
     const [created] = await unlessDenied(this.run<Record<string, string>>(`SHOW CREATE TABLE ${table}`));
     const definition = created?.['Create Table'] ?? '';
-    const columns = found.map((column) => columnOf(column, definition));
+    const columns = found.map((column) => ({ ...columnOf(column, definition), ...needIn(column) }));
     const unique = keys.filter((key) => Number(key.Non_unique) === 0);
     return {
       columns,
@@ -227,13 +227,8 @@ class MysqlTable implements TableDatabase {
 
   private async write(rows: readonly BoundRow[], upsert: Upsert | null): Promise<void> {
     const { connection } = this;
-    const { columns, indexesOf } = alignColumns(rows);
     const values: BoundValue[] = [];
-    const tuples = rows.map((row) => {
-      const indexes = indexesOf(row);
-      for (const i of indexes) if (i >= 0) values.push(boundOf(row.values[i], row.columns[i]));
-      return `(${indexes.map((i) => (i < 0 ? 'DEFAULT' : '?')).join(',')})`;
-    });
+    const { columns, tuples } = tuplesOf(rows, upsert, this.table, { quote: ticked, bind: binding(values) });
     const end = upsert === null ? '' : onDuplicate(upsert, values);
     await connection.connect();
     if (!this.takes(values)) throw new RowError('refused', "the row is larger than the server's max_allowed_packet");
@@ -247,7 +242,8 @@ class MysqlTable implements TableDatabase {
       await this.end(isRight ? 'COMMIT' : 'ROLLBACK');
     } catch (error) {
       const { errno = 0, message } = error as MysqlFailure;
-      if (!isRefusal(error)) {
+      // The subquery of a copied column compares the key before the INSERT has tried to store it.
+      if (!isRefusal(error) && !(upsert?.copied.length && MIXED_COLLATIONS.includes(errno))) {
         connection.drop();
         throw error;
       }
@@ -352,6 +348,11 @@ function columnOf({ Field: name, Type: type, Extra: extra }: ShownColumn, defini
   const scale = /^(?:(?:decimal|float|double)\(\d+,|(?:datetime|timestamp)\()([1-9]\d*)\)/.exec(type)?.[1];
   const kind = KINDS.find(([form]) => form.test(type))?.[1] ?? { kind: 'other' };
   return { name, isGenerated, ...kind, ...(scale === undefined ? {} : { scale: Number(scale) }) };
+}
+
+/** The first member of an ENUM is its default, although none is shown. */
+function needIn({ Type: type, Null: takesNull, Default: value, Extra: extra }: ShownColumn): ReturnType<typeof needOf> {
+  return needOf(takesNull === 'NO', value !== null || type.startsWith('enum(') || extra.includes('auto_increment'));
 }
 
 /** Neither server reads the T and Z of ISO 8601 in every version. */

@@ -3,9 +3,15 @@
 // A row replaces the stored one unless its time is older. A stored time in the future protects nothing. A NULL leaves
 // its column alone, unless it stands for a word for a missing value. Writing some rows again, in their order, gives the
 // same table, so it needs no job id.
+//
+// Databases check NOT NULL before they look for the stored row. So where a row has no value for such a column, the
+// INSERT *copies* the stored one with a subquery. That leaves a stored row's column alone, and refuses only a new key.
 import { LATEST_MS } from '../../mqtt/arrival-time.ts';
-import type { BoundRow, BoundValue, DatabaseColumn } from './database.ts';
+import { alignColumns, type BoundRow, type BoundValue, type DatabaseColumn } from './database.ts';
 import { fitted } from './fit.ts';
+
+/** Of one statement. Each opens the table once more, and planning them takes more than linear time. */
+const MAX_COPIES = 100;
 
 interface UpsertManner {
   /** The columns whose NULL replaces the stored value. */
@@ -22,6 +28,8 @@ export interface TimedRow extends BoundRow, UpsertManner {
 /** One statement. Its rows have the same columns, and different keys. */
 export interface Upsert extends UpsertManner {
   readonly rows: readonly BoundRow[];
+  /** The columns that its INSERT copies from the stored rows. */
+  readonly copied: readonly DatabaseColumn[];
   readonly key: readonly DatabaseColumn[];
   /** null if the table has none; every row then replaces the stored one. */
   readonly time: DatabaseColumn | null;
@@ -38,8 +46,16 @@ export interface UpsertDialect {
   bind(value: BoundValue, column: DatabaseColumn): string;
 }
 
-/** Divides the rows into statements, in order. No statement may change one row twice, as PostgreSQL insists. */
-export function upsertsOf(rows: readonly TimedRow[], table: Omit<Upsert, 'rows'>): Upsert[] {
+/**
+ * Divides the rows into statements, in order. No statement may change one row twice, as PostgreSQL insists.
+ * @param all the columns of the table
+ */
+export function upsertsOf(
+  rows: readonly TimedRow[],
+  table: Omit<Upsert, 'rows' | 'copied'>,
+  all: readonly DatabaseColumn[],
+): Upsert[] {
+  const needy = all.filter(({ needsValue, isGenerated }) => needsValue !== undefined && isGenerated !== true);
   const byKey = new Map<string, TimedRow[]>();
   for (const row of rows) {
     const key = JSON.stringify(keyOf(row, table.key).map(String));
@@ -50,12 +66,76 @@ export function upsertsOf(rows: readonly TimedRow[], table: Omit<Upsert, 'rows'>
   for (const ofKey of byKey.values())
     for (const [i, row] of ofKey.entries()) {
       const { columns, cleared, isForced } = row;
-      const manner = `${shapes.indexOf(columns)} ${isForced} ${cleared?.map((one) => columns.indexOf(one))}`;
+      const copied = needy.filter((column) => lacks(row, column));
+      const places = [cleared ?? [], copied].map((some) => some.map((one) => all.indexOf(one)));
+      const manner = `${shapes.indexOf(columns)} ${isForced} ${places.join(' ')}`;
       rounds[i] ??= new Map();
-      if (!rounds[i].has(manner)) rounds[i].set(manner, { ...table, cleared, isForced, rows: [] });
+      if (!rounds[i].has(manner)) rounds[i].set(manner, { ...table, cleared, isForced, copied, rows: [] });
       rounds[i].get(manner)?.rows.push(row);
     }
-  return rounds.flatMap((round) => [...round.values()]);
+  return rounds.flatMap((round) => [...round.values()].flatMap(inParts));
+}
+
+/** Whether the column would refuse the row, although that leaves it alone. */
+function lacks(row: TimedRow, column: DatabaseColumn): boolean {
+  if (row.columns.includes(column)) return !assigns(row, column);
+  return column.needsValue === 'always' && !row.columns.some(({ name }) => name === column.name);
+}
+
+function inParts(upsert: Upsert): Upsert[] {
+  const { rows, copied } = upsert;
+  if (copied.length === 0) return [upsert];
+  const size = Math.ceil(MAX_COPIES / copied.length);
+  const length = Math.ceil(rows.length / size);
+  return Array.from({ length }, (_, i) => ({ ...upsert, rows: rows.slice(i * size, (i + 1) * size) }));
+}
+
+/** The columns of a server's INSERT, and the list of values for each row. */
+export function tuplesOf(
+  rows: readonly BoundRow[],
+  upsert: Upsert | null,
+  table: string,
+  { quote, bind }: Pick<UpsertDialect, 'quote' | 'bind'>,
+): { readonly columns: readonly DatabaseColumn[]; readonly tuples: readonly string[] } {
+  const aligned = alignColumns(rows);
+  const columns = withCopied(aligned.columns, upsert?.copied);
+  const tuples = rows.map((row) => {
+    const indexes = aligned.indexesOf(row);
+    const places = columns.map((column, at) => {
+      if (upsert?.copied.includes(column))
+        return copyOf(upsert, column, table, quote, (one) => bind(valueIn(row, one), one));
+      return indexes[at] < 0 ? 'DEFAULT' : bind(row.values[indexes[at]], column);
+    });
+    return `(${places.join(',')})`;
+  });
+  return { columns, tuples };
+}
+
+/** The columns that an INSERT names: those of its rows, and the ones that it copies. */
+export function withCopied(columns: readonly DatabaseColumn[], copied: Upsert['copied'] = []): DatabaseColumn[] {
+  return [...new Set([...columns, ...copied])];
+}
+
+/**
+ * The subquery for the stored value of a column. MySQL lets it read the table of its INSERT only through a derived
+ * table, which LIMIT keeps from being merged.
+ * @param placeOf gives the placeholder of the row's value for a column of the key
+ */
+export function copyOf(
+  { key }: Upsert,
+  column: DatabaseColumn,
+  table: string,
+  quote: UpsertDialect['quote'],
+  placeOf: (column: DatabaseColumn) => string,
+): string {
+  const isOwn = key.map((one) => `own.${quote(one.name)} = ${placeOf(one)}`).join(' AND ');
+  const stored = `SELECT own.${quote(column.name)} AS one FROM ${table} AS own WHERE ${isOwn} LIMIT 1`;
+  return `(SELECT one FROM (${stored}) found)`;
+}
+
+/** The row's value for one of its columns. */
+function valueIn({ columns, values }: BoundRow, column: DatabaseColumn): BoundValue {
+  return values[columns.indexOf(column)];
 }
 
 /** Whether a stored time keeps out a row of this time. */
@@ -63,8 +143,8 @@ export function isOlder(timeMs: number, storedMs: number | undefined, nowMs: num
   return storedMs !== undefined && timeMs < storedMs && storedMs <= nowMs;
 }
 
-export function keyOf({ columns, values }: BoundRow, key: readonly DatabaseColumn[]): BoundValue[] {
-  return key.map((column) => values[columns.indexOf(column)]);
+export function keyOf(row: BoundRow, key: readonly DatabaseColumn[]): BoundValue[] {
+  return key.map((column) => valueIn(row, column));
 }
 
 /** The rows of one key with a further one, less those that would leave no trace whatever is stored. */

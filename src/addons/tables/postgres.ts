@@ -4,11 +4,11 @@ import type { Clock } from '../../base/clock.ts';
 import { JOB_ID, ROW_ID, TIME } from '../../formats/row.ts';
 import { PostgresConnection, PostgresError } from '../../store/postgres/connection.ts';
 import {
-  alignColumns,
   type BoundRow,
   type BoundValue,
   type DatabaseColumn,
   keyColumnsIn,
+  needOf,
   quoted,
   type RowCondition,
   RowError,
@@ -23,7 +23,7 @@ import {
   uniqueKeysOf,
   whereOf,
 } from './database.ts';
-import { onConflict, type Upsert } from './newest.ts';
+import { onConflict, tuplesOf, type Upsert } from './newest.ts';
 
 /**
  * Data exception, integrity constraint, check option, a value that is too large or too deep, and the errors of a
@@ -41,6 +41,7 @@ const SETTINGS = `('timescaledb.max_tuples_decompressed_per_dml_transaction', '0
 
 const COLUMNS = `SELECT attname AS name, coalesce(nullif(typbasetype, 0), atttypid)::regtype::text AS type,
     greatest(atttypmod, typtypmod) AS modifier, attgenerated <> '' AS "isGenerated",
+    attnotnull OR typnotnull AS "isNotNull", atthasdef OR typdefault IS NOT NULL OR attidentity <> '' AS "hasDefault",
     pg_get_serial_sequence(attrelid::regclass::text, attname) IS NOT NULL AS "isSerial"
   FROM pg_attribute JOIN pg_type t ON t.oid = atttypid
   WHERE attrelid = to_regclass($1) AND attnum > 0 AND NOT attisdropped ORDER BY attnum`;
@@ -89,6 +90,8 @@ interface CatalogColumn {
   readonly modifier: number;
   readonly isGenerated: boolean;
   readonly isSerial: boolean;
+  readonly isNotNull: boolean;
+  readonly hasDefault: boolean;
 }
 
 interface SequenceState {
@@ -261,26 +264,23 @@ class PostgresTable implements TableDatabase {
   }
 
   private async write(rows: readonly BoundRow[], upsert: Upsert | null): Promise<void> {
-    const { columns, indexesOf } = alignColumns(rows);
     const values: BoundValue[] = [];
-    const tuples = rows.map((row) => {
-      const places = indexesOf(row).map((i) => (i < 0 ? 'DEFAULT' : `$${values.push(row.values[i])}`));
-      return `(${places.join(',') || 'DEFAULT'})`;
-    });
-    const names = columns.length === 0 ? '' : `(${columns.map(({ name }) => quoted(name)).join(', ')})`;
     const dialect = {
       quote: quoted,
       stored: (name: string) => `stored.${quoted(name)}`,
       fresh: (name: string) => `excluded.${quoted(name)}`,
       bind: (value: BoundValue) => `$${values.push(value)}`,
     };
+    const { columns, tuples } = tuplesOf(rows, upsert, this.table, dialect);
+    const names = columns.length === 0 ? '' : `(${columns.map(({ name }) => quoted(name)).join(', ')})`;
+    const lists = columns.length === 0 ? rows.map(() => '(DEFAULT)') : tuples;
     const end = upsert === null ? '' : onConflict(upsert, dialect);
     if (values.length > SERVER_LIMITS.parameters) throw new RowError('refused', 'too many values');
     const { watched } = this;
     const returning = watched === null ? '' : `RETURNING ${quoted(watched.name)}::text AS serial`;
     try {
       const overriding = columns.some(({ isKept }) => isKept) ? 'OVERRIDING SYSTEM VALUE' : '';
-      const sql = `INSERT INTO ${this.table} AS stored ${names} ${overriding} VALUES ${tuples} ${end} ${returning}`;
+      const sql = `INSERT INTO ${this.table} AS stored ${names} ${overriding} VALUES ${lists} ${end} ${returning}`;
       const { answerMs, idleSeconds } = SERVER_LIMITS;
       const given = await changing(
         this.connection.transact<{ serial: string | null }>(sql, values, answerMs, idleSeconds),
@@ -348,8 +348,9 @@ function causeOf(error: unknown): Partial<Record<'code' | 'constraint' | 'messag
   return error instanceof PostgresError && error.fault !== 'doubt' && error.cause instanceof Error ? error.cause : {};
 }
 
-function columnOf({ name, type, modifier, isGenerated }: CatalogColumn): DatabaseColumn {
-  const column = { name, isGenerated, ...(Object.hasOwn(KINDS, type) ? KINDS[type] : { kind: 'other' as const }) };
+function columnOf({ name, type, modifier, isGenerated, isNotNull, hasDefault }: CatalogColumn): DatabaseColumn {
+  const kind = Object.hasOwn(KINDS, type) ? KINDS[type] : { kind: 'other' as const };
+  const column = { name, isGenerated, ...needOf(isNotNull, hasDefault), ...kind };
   if (column.kind === 'time') return { ...column, scale: modifier < 0 ? 6 : modifier };
   if (type !== 'numeric' || modifier < 0) return column;
   // The low 11 bits hold the scale, with a sign, after an offset of 4.

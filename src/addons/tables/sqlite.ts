@@ -7,6 +7,7 @@ import {
   type BoundValue,
   type DatabaseColumn,
   keyColumnsIn,
+  needOf,
   quoted,
   type RowCondition,
   RowError,
@@ -18,7 +19,7 @@ import {
   whereOf,
 } from './database.ts';
 import { holdsNumbers } from './fit.ts';
-import { onConflict, type Upsert } from './newest.ts';
+import { copyOf, onConflict, type Upsert, withCopied } from './newest.ts';
 import { numberOf, query, type SqliteFile } from './sqlite-file.ts';
 
 const SQLITE_ERROR = 1;
@@ -33,6 +34,7 @@ const SAMPLE = { rows: 100_000, values: 1000, characters: 40 } as const;
 
 interface InsertedRows {
   readonly rows: readonly BoundRow[];
+  readonly upsert: Upsert | null;
   /** What follows the values in their statement, and the parameters of that. */
   readonly end: string;
   readonly more: readonly BoundValue[];
@@ -66,7 +68,11 @@ export class SqliteTable implements TableDatabase {
 
   async describe(): Promise<TableLayout | null> {
     return this.file.use((db) => {
-      const found = query(db, 'SELECT name, type, hidden, pk FROM pragma_table_xinfo(?)', [this.name]);
+      const found = query(
+        db,
+        'SELECT name, type, hidden, pk, "notnull", dflt_value IS NOT NULL FROM pragma_table_xinfo(?)',
+        [this.name],
+      );
       if (found.length === 0) return null;
       const unique = `SELECT i.name, c.name FROM pragma_index_list(?) AS i, pragma_index_info(i.name) AS c
         WHERE i."unique" AND NOT i.partial`;
@@ -76,8 +82,9 @@ export class SqliteTable implements TableDatabase {
       const serial = keys.length === 1 && /^INTEGER$/i.test(String(keys[0][1])) ? String(keys[0][0]) : ROW_ID;
       const indexed = [...query(db, unique, [this.name]), ...(serial === ROW_ID ? [] : [[null, serial]])];
       return {
-        columns: found.map(([name, type, hidden]) => {
-          const column = columnOf(String(name), String(type), hidden !== 0);
+        columns: found.map(([name, type, hidden, , notNull, hasDefault]) => {
+          const need = needOf(notNull !== 0, hasDefault !== 0 || name === serial);
+          const column = { ...columnOf(String(name), String(type), hidden !== 0), ...need };
           const isOwn = [JOB_ID, TIME].includes(column.name.toLowerCase());
           if (isOwn) return column;
           if (type === '') return this.byItsValues(db, column, hasRowid);
@@ -118,7 +125,7 @@ export class SqliteTable implements TableDatabase {
   }
 
   async insert(rows: readonly BoundRow[]): Promise<void> {
-    this.write([{ rows, end: '', more: [] }]);
+    this.write([{ rows, upsert: null, end: '', more: [] }]);
   }
 
   async upsert(upserts: readonly Upsert[]): Promise<void> {
@@ -130,7 +137,7 @@ export class SqliteTable implements TableDatabase {
         fresh: (name) => `excluded.${quoted(name)}`,
         bind: (value) => `?${upsert.rows[0].columns.length + more.push(value)}`,
       });
-      return { rows: upsert.rows, end, more };
+      return { rows: upsert.rows, upsert, end, more };
     });
     this.write(parts);
   }
@@ -222,11 +229,11 @@ export class SqliteTable implements TableDatabase {
   private write(parts: readonly InsertedRows[]): void {
     this.file.use((db) => {
       let sql = '';
-      const insert = ({ rows, end, more }: InsertedRows): void => {
+      const insert = ({ rows, upsert, end, more }: InsertedRows): void => {
         let last: { readonly columns: BoundRow['columns']; readonly statement: Statement } | null = null;
         for (const { columns, values } of rows) {
           if (last === null || last.columns !== columns) {
-            sql = `${this.insertOf(columns)} ${end}`;
+            sql = `${this.insertOf(columns, upsert)} ${end}`;
             last = { columns, statement: this.statements.get(sql) ?? db.prepare(sql, false) };
             this.statements.set(sql, last.statement);
           }
@@ -277,10 +284,18 @@ export class SqliteTable implements TableDatabase {
     return `SELECT ${quoted(name)} AS one FROM ${this.table} ${order} LIMIT ${SAMPLE.rows}`;
   }
 
-  private insertOf(columns: readonly DatabaseColumn[]): string {
+  private insertOf(columns: readonly DatabaseColumn[], upsert: Upsert | null): string {
     if (columns.length === 0) return `INSERT INTO ${this.table} DEFAULT VALUES`;
-    const names = columns.map(({ name }) => quoted(name));
-    return `INSERT INTO ${this.table} (${names.join(', ')}) VALUES (${names.map(() => '?').join(', ')})`;
+    const placeOf = (column: DatabaseColumn): string => `?${columns.indexOf(column) + 1}`;
+    const all = withCopied(columns, upsert?.copied);
+    const places = all.map((column) => {
+      if (upsert?.copied.includes(column) !== true) return placeOf(column);
+      const copy = copyOf(upsert, column, this.table, quoted, placeOf);
+      // The statement must have a place for each of the row's values, also for this NULL.
+      return columns.includes(column) ? `coalesce(${placeOf(column)}, ${copy})` : copy;
+    });
+    const names = all.map(({ name }) => quoted(name));
+    return `INSERT INTO ${this.table} (${names.join(', ')}) VALUES (${places.join(', ')})`;
   }
 }
 

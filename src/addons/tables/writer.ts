@@ -248,7 +248,7 @@ export class TableWriter implements RowWriter {
     if (given.length === 0) return;
     if (key.length === 0) return database.insert(given);
     const { rows, older } = await compareWithStored(database, given, binder, nowMs);
-    await database.upsert(upsertsOf(rows, { key, time, nowMs }));
+    await database.upsert(upsertsOf(rows, { key, time, nowMs }, binder.layout.columns));
     for (const row of older) skipped.add(settled + part.indexOf(row));
     if (older.length > 0) this.notices.once('TAB-OLDER', {});
   }

@@ -74,6 +74,15 @@ describe.skipIf(!hasMariadb)('a table (needs mariadb)', () => {
     expect(await bench.reasons('folded')).toEqual(Array(2).fill(expect.stringContaining('another key')));
   });
 
+  it('refuses a key that its column cannot hold, also where the row copies a NOT NULL column', async () => {
+    const { bench, db } = rig;
+    await db.sql('CREATE TABLE latin (d VARCHAR(9) CHARACTER SET latin1 PRIMARY KEY, name TEXT NOT NULL, n INT)');
+    await db.sql("INSERT INTO latin VALUES ('a', 'pump', 0)");
+    await rig.use('latin', 'd = "payload.d", n = "payload.n"', 'key = d');
+    await bench.send('latin', ['{"d":"泵","n":1}', '{"d":"A","n":2}', '{"d":"a","n":3}']);
+    expect([await rig.written('latin', 'd'), (await bench.reasons('latin')).length]).toEqual([[3], 2]);
+  });
+
   it('looks up keys as far as the server takes them, and takes no failure for a missing row', async () => {
     const { db } = rig;
     await db.sql('CREATE TABLE western (d VARCHAR(20) CHARACTER SET latin1 PRIMARY KEY)');
