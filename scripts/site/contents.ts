@@ -26,7 +26,7 @@ export const CHAPTERS: readonly Chapter[] = [
   },
   {
     title: 'Guides: process messages',
-    pages: within('guides', 'meters shifts rules windows values databases topics recording sparkplug'),
+    pages: within('guides', 'meters shifts bytes rules windows values databases topics recording sparkplug'),
   },
   { title: 'Guides: secure', pages: within('guides', 'tls users accounts quotas hardening') },
   {

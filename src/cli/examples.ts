@@ -64,7 +64,10 @@ export const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   'ctl rule silent': ['tidegate ctl rule silent quiet'],
   'ctl rule forget': ['tidegate ctl rule forget quiet sensor/k1/heat'],
   'ctl rule remove': ['tidegate ctl rule remove hot'],
-  'ctl rule test': ['tidegate ctl rule test hot --topic plant/line1/temperature --payload 81'],
+  'ctl rule test': [
+    'tidegate ctl rule test hot --topic plant/line1/temperature --payload 81',
+    'tidegate ctl rule test level --topic tank/1 --hex --payload 00f8',
+  ],
   'ctl mqtt': ['tidegate ctl mqtt users'],
   'ctl mqtt users': ['tidegate ctl mqtt users --search pump'],
   'ctl mqtt groups': ['tidegate ctl mqtt groups'],

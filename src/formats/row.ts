@@ -18,6 +18,8 @@ export const SPREAD = '*';
 export const ROW_ID = 'rowid';
 /** The member that InfluxDB gets as the tag `topic`. No rule can give a column of InfluxDB such a name. */
 export const TOPIC_TAG = '_topic';
+/** Likewise for the tag `key`. No row has both. */
+export const KEY_TAG = '_key';
 
 /** An object or a list, as its JSON text. */
 export class JsonValue {
@@ -62,8 +64,8 @@ export function writeRowTime(time: Date, isNow: boolean): string {
   return `{"$time":${writeJson(time)},"now":${isNow}}`;
 }
 
-export function withTopicTag(row: string, topic: string): string {
-  return `${row.slice(0, -1)},"${TOPIC_TAG}":${writeJson(topic)}}`;
+export function withTag(row: string, tag: typeof TOPIC_TAG | typeof KEY_TAG, text: string): string {
+  return `${row.slice(0, -1)},"${tag}":${writeJson(text)}}`;
 }
 
 /** The value of SPREAD. */

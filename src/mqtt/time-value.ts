@@ -14,10 +14,12 @@ const UNIX_TIME = /^\d{10}(?:(?:\d{3}){1,3}|\.\d+)?$/;
 
 /**
  * The time in ISO 8601 and UTC, with all its decimal places; null if the value is no time. A time without a zone is
- * the machine's local one, and a day alone begins in UTC.
+ * the machine's local one, and a day alone begins in UTC. Micro- and nanoseconds count only from 2020, since the ticks
+ * of .NET and OPC UA would pass for 1990 and 1974.
  * @param nearMs of a local time that occurs twice, the instant nearer to this one is meant
+ * @param mayBeUnset earlier ones count too, for a caller that takes them for a clock which is not set
  */
-export function timeInUtc(value: string | number | bigint, nearMs: number): string | null {
+export function timeInUtc(value: string | number | bigint, nearMs: number, mayBeUnset = false): string | null {
   if (typeof value === 'string' && !UNIX_TIME.test(value)) return isoInUtc(value, nearMs);
   const number = Number(value);
   if (!(number >= 0 && number < LATEST_MS * 1e6)) return null;
@@ -25,7 +27,9 @@ export function timeInUtc(value: string | number | bigint, nearMs: number): stri
   // Microseconds or nanoseconds, of which a double would lose the last digits.
   const digits = typeof value === 'number' ? value.toFixed(0) : String(value);
   const belowMs = number < LATEST_MS * 1000 ? 3 : 6;
-  return new Date(Number(digits.slice(0, -belowMs))).toISOString().replace('Z', `${digits.slice(-belowMs)}Z`);
+  const ms = Number(digits.slice(0, -belowMs));
+  if (ms < EARLIEST_MS && !mayBeUnset) return null;
+  return new Date(ms).toISOString().replace('Z', `${digits.slice(-belowMs)}Z`);
 }
 
 /** The day with which a text in ISO 8601 begins; null for any other text. */

@@ -1,9 +1,6 @@
 // What `every` and "*" cost: processor time flat out, the tick of many groups, and the wear of the guide's line. The
 // gateway has a store; mosquitto and samples-script.py do the same job in memory. Linux only.
 //   npx tsx test/bench/samples.ts [--only flat,points,tick,wear] [--rounds N] [--node=ARGS]
-import { once } from 'node:events';
-import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
 import path from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
@@ -12,6 +9,7 @@ import { encodePublish } from '../../src/mqtt/codec/publish.ts';
 import { programPath } from '../harness/mosquitto.ts';
 import { PYTHON } from '../harness/samples.ts';
 import { SERVICE } from './loop.ts';
+import { countPoints } from './points.ts';
 import { median } from './scenarios.ts';
 import { Server } from './server.ts';
 import { DEVICES, ECHO, Site } from './windows.ts';
@@ -28,16 +26,8 @@ const text = { type: 'string' } as const;
 const { values: options } = parseArgs({ options: { only: text, rounds: text, node: text } });
 const { only = 'flat,points,tick,wear', rounds = '3', node } = options;
 
-/** Stands in for InfluxDB, and counts the points. */
-let points = 0;
-const influx = createServer((request, response) => {
-  request.on('data', (chunk: Buffer) => {
-    points += chunk.toString('latin1').split('\n').length - 1;
-  });
-  request.on('end', () => response.writeHead(204).end());
-}).listen(0, '127.0.0.1');
-await once(influx, 'listening');
-const url = `http://127.0.0.1:${(influx.address() as AddressInfo).port}/write?db=plant`;
+const influx = await countPoints();
+const { url } = influx;
 
 function packet(topic: string, payload: string, n: number, qos: 0 | 1): Buffer {
   const flags = { qos, retain: false, dup: false, packetId: qos * (1 + (n % 65_535)), properties: null };
@@ -119,9 +109,9 @@ console.log('| load | Tidegate | mosquitto and a paho script | |\n|---|--:|--:|-
 if (only.includes('flat')) await compare('30,000 topics', 1200, (site) => site.flatOut(1200, TOPICS, change));
 if (only.includes('points'))
   await compare('points of 30 fields', 200, async (site) => {
-    const wanted = points + 200 * DEVICES;
+    const wanted = influx.points + 200 * DEVICES;
     await site.flatOut(200, DEVICES, point);
-    while (points < wanted) await pause(20);
+    while (influx.points < wanted) await pause(20);
   });
 if (only.includes('tick')) {
   const own = await Site.with(await ours(TICK_SECONDS), longestPingMs);
@@ -135,4 +125,3 @@ if (only.includes('wear')) {
   );
 }
 influx.close();
-influx.closeAllConnections();

@@ -18,6 +18,11 @@ test.each([
   ['silent_for = 1m, set.t = "payload.t"', 'set has only topic, silent, last and now'],
   ['silent_for = 1m, where = silent', 'rules.r.where: Unknown variable: silent'],
   ['set.t = last', 'set has it in a rule with silent_for'],
+  ['where = active', 'where and set have it in a rule with for'],
+  ['for = 1m, where = "since < now"', 'set has it in a rule with for'],
+  [`where = "unpack(payload, 0, 'u8') > 1"`, 'rules.r.where: unpack(payload, ...) needs payload = bytes'],
+  [`payload = bytes, set.a = "unpack(payload, 0, 'u16')"`, 'rules.r.set.a: unpack() has no type "u16"'],
+  [`payload = bytes, every = 1s, hold = 0, set.a = "unpack(payload, 0, 'u8')"`, 'the payload of set is the sample'],
   ['window = 7m', 'rules.r.window: must be at least 1s and divide a day'],
   ['window = 500ms', 'rules.r.window: must be at least 1s'],
   ['window = 2d', 'rules.r.window: '],
@@ -53,7 +58,12 @@ test.each([
   ['to = "a/{item}"', []],
   ['window = 1m, each = payload, set.name = key', []],
   [`window = 1m, each = payload, where = "key == 'a'"`, []],
-  ['value = payload', ['rules.r.value: has no effect without window or every']],
+  ['value = payload', []],
+  ['value = payload, set.a = topic', [expect.stringContaining('has no effect with silent_for, set or to_table')]],
+  ['value = payload, silent_for = 1m', [expect.stringContaining('has no effect with silent_for')]],
+  ['value = payload, for = 1m, where = active', [expect.stringMatching(/with for: .*where = "payload.active"/)]],
+  ['value = payload, set.a = mean, window = 1m', []],
+  [`where = "unpack(fromHex(payload.a), 0, 'u8') > 1"`, []],
   ['window = 1d, each = "flatten(payload)", value = item, time = "payload.t", wait = 0, to = "a/{key}"', []],
   ['silent_for = 1m, where = "payload.t > 0", changed = "payload.t", by = 1, retain = true', []],
 ])('%s gives the warnings %j', async (keys, warnings) => {
@@ -82,4 +92,20 @@ test.each([
     loadConfig({ text: { text: `tables.t { ${table} }\n${blocks.join('\n')}`, dialect: 'hocon' } });
   if (problem === null) expect(load).not.toThrow();
   else expect(load).toThrow(problem);
+});
+
+test.each([
+  ['', 'result/{1}', 'result/+/a', true],
+  ['', '{topic}/done', 'in/+/done', true],
+  ['', 'result/{1}', 'other/+', false],
+  ['', '', '#', false],
+  ['order = topic', 'result/{1}', 'result/+', false],
+  ['order = none', 'result/{1}', 'result/+', false],
+  ['affinity = topic', 'result/{1}', 'result/+', false],
+])('workers with "%s" and results on %j, and a window of %s: the order is named: %s', (keys, result, from, isNamed) => {
+  const text = `rules.r { from = "${from}", window = 1m, to = out }
+    bridges.nng.req.w { enable = true, req_url = "ipc:///tmp/w.ipc"
+      work = [{ local_topic = "in/#", result_topic = "${result}" }], ${keys} }`;
+  const { warnings } = loadConfig({ text: { text, dialect: 'hocon' } });
+  expect(warnings.some(({ message }) => message.includes('order = topic'))).toBe(isNamed);
 });

@@ -40,6 +40,18 @@ test.skipIf(missing !== null)(`a rule splits, and one watches${missing === null 
   await form.getByRole('row', { name: /temp table:readings .*"value":21.5/ }).waitFor();
   await save('split');
 
+  await begin('frames');
+  await form.getByLabel('Value (CEL)').fill("unpack(payload, 0, 'u16be') / 100");
+  await form.getByLabel('To: topic', { exact: true }).fill('bar/{1}');
+  await form.getByText('Only changes, rate, payload type').click();
+  await form.getByLabel('Payload type in expressions').selectOption('bytes');
+  await form.getByRole('button', { name: 'Test this rule' }).click();
+  await form.getByText('Hex', { exact: true }).click();
+  await form.getByText('Not valid hex.').waitFor();
+  await form.getByRole('textbox', { name: /^Payload/ }).fill('00 f8');
+  await form.getByText('2.48', { exact: true }).waitFor();
+  await save('frames');
+
   await begin('minute');
   await form.getByLabel('Sum up in windows of').fill('1m');
   await form.getByLabel('Value (CEL)').fill('payload.temp');

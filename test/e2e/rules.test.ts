@@ -442,6 +442,13 @@ describe('rules by REST and ctl', () => {
     expect(await tried('quiet', '')).toMatch(/alarm\/k[\s\S]*"silent":true[\s\S]*after 10m of silence/);
     expect(status('quiet')).toMatchObject({ watched: 0 });
   });
+  test('ctl takes samples in hexadecimal, and shows a result that is no text that way', async () => {
+    await begin(`rules.sum { from = s, payload = bytes, window = 1h, value = "unpack(payload, 0, 'u8')", to = out }
+      rules.down { from = s, value = "fromHex(payload)", to = out }`);
+    const tried = (name: string, ...words: string[]) => ctl('rule', 'test', name, '--topic', 's', ...words);
+    expect(await tried('sum', '--hex', '--payload', 'ff 00', '--payload', '01')).toContain('"count":2,"mean":128');
+    expect(await tried('down', '--payload', 'ff00')).toMatch(/^hex +ff00$/m);
+  });
   test('ctl shows the window of a few samples, and lists series and late readings', async () => {
     await begin('rules.m { from = "s/+", window = 1h, value = "payload[0]", time = "payload[1]", to = "out/{1}" }');
     const payloads = ['[1,1700002800]', '[3,1700002900]', '[5,1600000000]'];

@@ -43,8 +43,12 @@ test.skipIf(!hasInflux)(
     await machine.endAsync();
     await gateway.kill();
     await gateway.start();
-    const point = { time: expect.any(String), machine: 'm01', minutes_run: expect.any(Number), parts: 0, temp: 81.5 };
-    await expect.poll(() => influx.query('SELECT * FROM shifts'), SOON).toContainEqual(point);
+    const point = { time: expect.any(String), machine: 'm01', minutes_run: expect.any(Number), temp: 81.5 };
+    await expect.poll(() => influx.query('SELECT machine, minutes_run, temp FROM shifts'), SOON).toContainEqual(point);
+    // Only the window in which the counter has spoken has its figure.
+    await expect
+      .poll(() => influx.query('SELECT machine, parts FROM shifts'), SOON)
+      .toMatchObject([{ machine: 'm01', parts: 0 }]);
     await expect
       .poll(() => topics, SOON)
       .toEqual(new Set(['alarm/m01', 'shift/m01/minutes_run', 'shift/m01/parts', 'shift/m01/temp']));

@@ -1,6 +1,7 @@
 // Rules with `every` and `for`, and shifts, in a whole gateway. test/search/windows/held.ts adds the crashes.
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { ShiftCalendar } from '../../src/addons/rules/windows/shifts.ts';
+import { DRAFTS } from '../../src/cli/init/drafts.ts';
 import { readRule, ruleDocument } from '../../src/config/documents.ts';
 import type { Tree } from '../../src/config/tree.ts';
 import { Plant } from '../harness/plant.ts';
@@ -139,7 +140,74 @@ describe('every', () => {
   });
 });
 
+describe('the rules of `init shifts`', () => {
+  const { text } = DRAFTS.shifts;
+  const rules = text.slice(text.indexOf('rules.machines'), text.indexOf('bridges.mqtt'));
+
+  it('count every part across resets', async () => {
+    const plant = await Plant.with(rules);
+    const [desk, device] = [await plant.join('desk', 'shift/+/parts'), await plant.join('device')];
+    for (let n = 0; n < 100; n++) await plant.publish(device, 'line/a/parts', 1 + (n % 25));
+    plant.write('');
+    await plant.reload();
+    await plant.run(1000);
+    expect(desk.received.reduce((sum, { payload }) => sum + JSON.parse(payload).value, 0)).toBe(99);
+  });
+
+  it('raise the alarm for a temperature in quotes, keep it without one, and have no error', async () => {
+    const plant = await Plant.with(rules);
+    const [desk, device] = [await plant.join('desk', 'alarm/#'), await plant.join('device')];
+    for (const [topic, value] of Object.entries({ 'a/state': 'run', 'a/temp': '81.5', 'b/state': 'run', 'c/temp': 90 }))
+      await plant.publish(device, `line/${topic}`, value);
+    await plant.run(90_000);
+    await plant.publish(device, 'line/a/temp', null);
+    await plant.run(30_000);
+    expect(desk.received.map(({ topic, payload }) => [topic, JSON.parse(payload).active])).toEqual([['alarm/a', true]]);
+    expect(plant.logged).not.toContain('RULE-ERROR');
+  });
+});
+
+it('keeps the samples of `every` within the max_count of a queue that blocks', async () => {
+  const plant = await Plant.with(`rules.r { ${EVERY}, hold = 0 }
+    bridges.nng.req.w { enable = true, req_url = "tcp://127.0.0.1:0", work = [{ local_topic = "out/#" }]
+      queue { max_count = 50, overflow = block } }`);
+  const device = await plant.join('device');
+  for (let n = 0; n < 30; n++) await plant.publish(device, `line/${n}/x`, n);
+  await plant.run(100_000);
+  expect(plant.gateway.broker.queues.find('nng:req:w')?.depth).toBe(50);
+});
+
 describe('for', () => {
+  it.each([
+    ['(active ? 5.5 : 6.0)', [true, false]],
+    ['6.0', [true, false, true, false, true, false]],
+  ])('with the limit %s, reports %j for three dips', async (limit, reports) => {
+    const { send, next, restart } = await line(
+      `from = "line/+", where = "payload > ${limit}", for = 5s, to = "out/{1}"`,
+    );
+    const results: string[] = [];
+    for (const value of ['5.8', '6.1', '5.8', '6.1', '5.8', '6.1', '5.5', '5.8']) {
+      await send('line/a', value);
+      // Another topic's alarm is not this one's.
+      await send('line/b', '5.8');
+      results.push(...(await next()));
+      if (results.length === 1) await restart('crash');
+    }
+    expect(results.map((one) => JSON.parse(one.slice('out/a '.length)).active)).toEqual(reports);
+  });
+
+  it('acknowledges a repeat only with the commit of the message that has begun the wait', async () => {
+    const plant = await Plant.with(`rules.r { ${HOT} }`);
+    const devices = [await plant.join('first'), await plant.join('second')];
+    const steps: (() => void)[] = [];
+    const { inTurn } = plant.disk;
+    plant.disk.inTurn = (_, step) => void steps.push(step);
+    for (const device of devices) expect(await plant.publish(device, 'line/a/temp', 90)).toBeUndefined();
+    plant.disk.inTurn = inTurn;
+    for (const step of steps) step();
+    expect(await plant.publish(devices[1], 'line/a/temp', 90)).toBe(0);
+  });
+
   it('begins to wait for a value that is retained when the rule is added, but not again after a restart', async () => {
     const { send, next, restart, change } = await line(`${HOT}, enable = false`);
     await send('line/a/temp', '90', 1, true);

@@ -4,8 +4,11 @@ import { kindOfRule } from '../../config/schema/rules.ts';
 import { freeName, parseRow, SPREAD, writeRowFields } from '../../formats/row.ts';
 import { Compiler, givesText } from './compiler.ts';
 import { flatten, itemsIn } from './items.ts';
+import { jsonIn } from './payload.ts';
 import type { FillingRule, RuleOptions } from './rules.ts';
-import { jsonIn } from './transform.ts';
+
+/** Phases, channels and axes become fields. A longer list, such as a waveform, stays whole. */
+const MAX_LIST_FIELDS = 16;
 
 /** Leaves out the rules without a table, and those that are invalid. */
 export function fillingRules(rules: readonly RuleOptions[]): FillingRule[] {
@@ -41,9 +44,9 @@ function withPayloadFields(row: string, maxValues: number): string {
   const members = row.startsWith('{') ? parseRow(row) : {};
   if (typeof members.payload !== 'string') return row;
   const payload = Buffer.from(members.payload);
-  const object = hasMoreValues(payload, maxValues) ? null : jsonIn(payload, false);
+  const object = hasMoreValues(payload, maxValues) ? null : jsonIn(payload);
   if (!itemsIn(object)?.keys) return row;
-  const flat = flatten(object, true);
+  const flat = flatten(object, true, MAX_LIST_FIELDS);
   // The user has not written these columns, so they must not hide a device's field of the same name.
   const nameOf = (name: string): string =>
     Object.hasOwn(members, name) ? freeName(name, flat.size, (one) => flat.has(one)) : name;

@@ -45,6 +45,10 @@ export interface CompiledRule {
   readonly fields: ReadonlySet<string>;
   /** Whether they read any part of the payload, however that is written. */
   readonly readsFields: boolean;
+  /** Whether a broken payload (payload.ts) is of use to it, and so no error. */
+  readonly takesBroken: boolean;
+  /** Whether one of them calls unpack(). */
+  readonly unpacks: boolean;
   readonly decoder: PayloadDecoder | null;
 }
 
@@ -75,19 +79,25 @@ export class Compiler {
     const expression = (key: string, source: string, kind: ScopeKind = input): Expression | null => {
       const renames = key === `set.${SPREAD}` && options.toTable !== '';
       const compiled = (this.expressions[kind] ??= new Expressions(kind)).compile(source, renames);
-      if (typeof compiled !== 'string') return compiled;
-      problems.push({ key, text: placeholderAdvice(source, options.from) ?? withAdvice(compiled, kind) });
-      return null;
+      if (typeof compiled === 'string') {
+        problems.push({ key, text: placeholderAdvice(source, options.from) ?? withAdvice(compiled, kind) });
+        return null;
+      }
+      const text = unpackProblem(compiled, options, kind);
+      if (text !== null) problems.push({ key, text });
+      return compiled;
     };
     const each = options.each === '' ? null : expression('each', options.each, 'message');
     if (each !== null && !/^(?:dyn|list|map)/.test(each.type))
       problems.push({ key: 'each', text: `the value must be a map or a list, not of the type ${each.type}` });
-    const where = options.where === '' ? null : expression('where', options.where);
-    const changed = options.changed === '' ? null : expression('changed', options.changed);
     const ruleKind = kindOfRule(options);
+    const whereScope = ruleKind === 'conditions' ? 'watched' : input;
+    const where = options.where === '' ? null : expression('where', options.where, whereScope);
+    const changed = options.changed === '' ? null : expression('changed', options.changed);
     const hasWindow = ruleKind === 'windows';
     const hasValue = hasWindow || ruleKind === 'samples';
-    const value = !hasValue || options.value === '' ? null : expression('value', options.value);
+    const sendsValue = ruleKind === 'messages' && options.set.length === 0 && options.toTable === '';
+    const value = !(hasValue || sendsValue) || options.value === '' ? null : expression('value', options.value);
     const time = !hasWindow || options.time === '' ? null : expression('time', options.time);
     const result = ruleKind === 'messages' ? input : RESULT_SCOPES[ruleKind];
     const set = keysOf(options).flatMap(([name, source]) => {
@@ -99,7 +109,8 @@ export class Compiler {
     if (problems.length > 0) return problems;
     const rest = where === null || changed === null ? null : conditionApartFrom(where.source, changed.source);
     const observes = rest === null ? null : expression('where', rest);
-    const expressions = [each, where, changed, value, time, ...set.map(([, one]) => one)].filter((one) => one !== null);
+    const ofMessage = [each, where, changed, value, time].filter((one) => one !== null);
+    const expressions = [...ofMessage, ...set.map(([, one]) => one)];
     const names = new Set(expressions.flatMap((one) => [...one.names]));
     if (sources.some(({ to }) => to.json) || (hasValue && value === null && each === null)) names.add('payload');
     const decoder = options.payload === 'auto' ? this.decoder : null;
@@ -108,7 +119,12 @@ export class Compiler {
     );
     const paths = expressions.flatMap((one) => one.paths);
     const readsFields = paths.some(([name, field]) => name === 'payload' && (field !== undefined || each !== null));
-    return { options, sources, decoder, each, where, set, changed, value, time, observes, names, fields, readsFields };
+    // With `every`, the rawPayload of `set` is the sample.
+    const readsRaw = (ruleKind === 'samples' ? ofMessage : expressions).some((one) => one.names.has('rawPayload'));
+    const takesBroken = readsRaw || (ruleKind === 'messages' && forwardsAnyway(options));
+    const unpacks = expressions.some((one) => one.unpacks.length > 0);
+    const reads = { names, fields, readsFields, takesBroken, unpacks };
+    return { options, sources, decoder, each, where, set, changed, value, time, observes, ...reads };
   }
 }
 
@@ -148,6 +164,19 @@ export function keysOf(options: RuleOptions): RuleOptions['set'] {
   ];
 }
 
+/** Whether the rule says what to do with a message that lacks its fields. A table has its dead letters for that. */
+function forwardsAnyway({ lenient, fallbackTopic, toTable }: RuleOptions): boolean {
+  return toTable === '' && (lenient || fallbackTopic !== '');
+}
+
+/** Without `payload = bytes`, a frame would be text or JSON whenever its bytes happen to be that. */
+function unpackProblem({ unpacks }: Expression, { payload }: RuleOptions, kind: ScopeKind): string | null {
+  if (!unpacks.includes('payload') && !unpacks.includes('rawPayload')) return null;
+  if (kind === 'sample') return 'with every, the payload of set is the sample; use unpack() in value or each';
+  if (unpacks.includes('rawPayload')) return 'rawPayload may be text; write unpack(payload, ...) and payload = bytes';
+  return payload === 'bytes' ? null : 'unpack(payload, ...) needs payload = bytes in its rule';
+}
+
 /** For an expression that is written like the `to` of a rule; null for any other. */
 function placeholderAdvice(source: string, from: readonly string[]): string | null {
   const code = source.replace(/'[^']*'|"[^"]*"/g, '');
@@ -166,7 +195,8 @@ function withAdvice(error: string, kind: ScopeKind): string {
   if (kind === 'alarm') return `${error}; with silent_for, set has only topic, silent, last and now`;
   if (kind === 'window') return `${error}; with window, set has only topic, key, ${OF_WINDOW.join(', ')} and last`;
   if (kind === 'sample') return `${error}; with every, set has only topic, payload, rawPayload and now`;
-  if (name === 'active' || name === 'since') return `${error}; set has it in a rule with for`;
+  if (name === 'active') return `${error}; where and set have it in a rule with for`;
+  if (name === 'since') return `${error}; set has it in a rule with for`;
   if (OF_WINDOW.includes(name)) return `${error}; set has it in a rule with window`;
   if (name === 'key' || name === 'item') return `${error}; where, set and changed have it in a rule with each`;
   return name === 'silent' || name === 'last' ? `${error}; set has it in a rule with silent_for` : error;

@@ -1,13 +1,15 @@
 // Rule expressions in CEL (Common Expression Language): compiled once, run per message. Made by compiler.ts. Neither
 // messages nor expressions can run code: the library interprets a checked syntax tree. Extensions to CEL: mixed numeric
-// types (JSON has only one), a string form of `now`, and round(), millis(), json(), keyBy() and flatten(). Limits:
-// expression length and size; nested comprehensions by the message's largest list; regular expressions run in linear
-// time. Source: the cel-spec language definition; docs/guides/rules.md.
+// types (JSON has only one), a string form of `now`, round(), millis(), json(), keyBy(), flatten(), and the
+// functions of bytes.ts. Limits: expression length and size; nested comprehensions by the message's largest list;
+// regular expressions run in linear time.
+// Source: the cel-spec language definition; docs/guides/rules.md.
 import { Environment, type ParseResult } from '@marcbachmann/cel-js';
 import { MOST_VALUES, writeJson } from '../../base/text/json.ts';
 import { StepBudget } from '../../base/text/linear-pattern.ts';
 import { compilePattern } from '../../config/pattern.ts';
 import { timeInUtc } from '../../mqtt/time-value.ts';
+import { formatProblem, registerBytes, unpackArguments } from './bytes.ts';
 import { computeExactly, keepAllKeys } from './exact.ts';
 import { flatten, keyBy } from './items.ts';
 import { boundReads, isNode, largestIn, loopReads, MACROS, type SyntaxNode, TooMuchWork } from './loop-cost.ts';
@@ -42,6 +44,8 @@ export interface Scope {
   last: Date | number | null;
   active: boolean;
   since: Date;
+  /** No variable: what unpack() gives for NaN and the infinities, if not null. */
+  nonNumber?: string;
 }
 
 /** What `set` sees of a window, besides its topic and key. */
@@ -74,6 +78,7 @@ const VARIABLES = {
   item: { ...MESSAGE, key: 'dyn', item: 'dyn' },
   alarm: { topic: 'string', silent: 'bool', last: 'dyn', now: MESSAGE.now },
   sample: { topic: 'string', payload: 'dyn', rawPayload: 'dyn', now: MESSAGE.now },
+  watched: { ...MESSAGE, active: 'bool' },
   condition: { ...MESSAGE, active: 'bool', since: MESSAGE.now },
   window: {
     ...{ topic: 'string', key: 'string', start: MESSAGE.now, count: 'int', sum: 'double', mean: 'double' },
@@ -89,6 +94,8 @@ export interface Expression {
   readonly names: ReadonlySet<string>;
   /** The parts of the message that it reads. */
   readonly paths: readonly FieldPath[];
+  /** For each call of unpack(), the variable that it is given as a whole, or null. */
+  readonly unpacks: readonly (string | null)[];
   /** The CEL type of its value; "dyn" if that depends on the message. */
   readonly type: string;
   /** Nesting depth of comprehensions; 0 = none. */
@@ -122,6 +129,8 @@ export class Expressions {
   private readonly errors = new LoopErrors();
   private readonly steps = new StepBudget();
   private readonly perItem: boolean;
+  /** That of the scope which is being evaluated. The library gives a function only its arguments. */
+  private nonNumber: string | null = null;
 
   constructor(kind: ScopeKind = 'message') {
     this.perItem = kind === 'item';
@@ -133,6 +142,7 @@ export class Expressions {
     const { environment } = this;
     for (const [name, type] of Object.entries(VARIABLES[kind])) environment.registerVariable(name, type);
     registerNumbers(environment);
+    registerBytes(environment, () => this.nonNumber);
     environment.registerFunction('string(google.protobuf.Timestamp): string', (time: Date) => time.toISOString());
     environment.registerFunction('int(google.protobuf.Timestamp): int', (time: Date) =>
       BigInt(Math.floor(time.getTime() / 1000)),
@@ -167,10 +177,19 @@ export class Expressions {
       for (const node of found.nodes) computeExactly(node);
       for (const node of found.nodes) noticeMissing(node);
       const expression = expressionOf(source, parsed, found, this.errors, this.steps, this.perItem);
-      return { ...expression, paths, type: checked.type ?? 'dyn' };
+      const unpacks = found.nodes.flatMap((node) => unpackArguments(node)?.slice(0, 1).map(variableIn) ?? []);
+      const evaluate = unpacks.length === 0 ? expression.evaluate : this.withNonNumber(expression.evaluate);
+      return { ...expression, evaluate, paths, unpacks, type: checked.type ?? 'dyn' };
     } catch (error) {
       return firstLine(error);
     }
+  }
+
+  private withNonNumber(evaluate: Expression['evaluate']): Expression['evaluate'] {
+    return (scope, maxValues) => {
+      this.nonNumber = scope.nonNumber ?? null;
+      return evaluate(scope, maxValues);
+    };
   }
 
   /** Collects a tree's names and loop depth; returns an error string for forbidden constructs. */
@@ -191,6 +210,8 @@ export class Expressions {
       if (depth > 0 && (op === '||' || op === '&&')) this.errors.guardOperand((args as SyntaxNode[])[0]);
       if (op === 'call' && isTimestampCall(args)) args[0] = ANY_TIME;
       if (op === 'call' && renames && Array.isArray(args) && args[0] === 'flatten') args[0] = RENAMING;
+      const format = unpackArguments(node)?.[2];
+      if (format?.op === 'value') problem = formatProblem(String(format.args)) ?? problem;
       if (op !== 'rcall') {
         visit(args, depth);
         return;
@@ -225,6 +246,10 @@ export class Expressions {
   }
 }
 
+function variableIn({ op, args }: SyntaxNode): string | null {
+  return op === 'id' ? String(args) : null;
+}
+
 function isTimestampCall(args: unknown): args is unknown[] {
   return Array.isArray(args) && args[0] === 'timestamp' && args[1].length === 1;
 }
@@ -255,7 +280,7 @@ function expressionOf(
   errors: LoopErrors,
   steps: StepBudget,
   perItem: boolean,
-): Omit<Expression, 'type' | 'paths'> {
+): Omit<Expression, 'type' | 'paths' | 'unpacks'> {
   const { names, loops, splits } = found;
   const reads = loopReads(parsed.ast, perItem);
   let itemValues = LEAST_VALUES;

@@ -7,6 +7,7 @@ import type { Publication } from '../../mqtt/message.ts';
 import { propertiesMemory } from '../../mqtt/property.ts';
 import type { CompiledRule } from './compiler.ts';
 import type { CountParts, RuleCounts } from './counts.ts';
+import { ItemTags } from './item-tags.ts';
 import { ItemTally, topicIn } from './items.ts';
 import type { KindContext, RuleKind, RuleMessage } from './kind.ts';
 import type { ResultOutbox } from './outbox.ts';
@@ -37,6 +38,7 @@ export class RuleForwarder implements RuleKind, ThrottleUser<Throttled> {
   private readonly output: RuleOutput;
   private readonly changes: Changes | null;
   private readonly throttle: TopicThrottle<Throttled> | null;
+  private readonly itemTags: ItemTags;
   private transform: Transform;
   /** True while the result in `transform` is being sent: a receiver may feed this rule again meanwhile. */
   private sending = false;
@@ -50,6 +52,7 @@ export class RuleForwarder implements RuleKind, ThrottleUser<Throttled> {
     this.output = output;
     this.changes = output.changes;
     this.throttle = throttleMs > 0 ? new TopicThrottle<Throttled>(throttleMs, parts.clock, this) : null;
+    this.itemTags = new ItemTags(rule);
     this.transform = new Transform(rule, () => parts.clock.now());
   }
 
@@ -144,7 +147,7 @@ export class RuleForwarder implements RuleKind, ThrottleUser<Throttled> {
       if (rule.each !== null) return this.withItems(sample, (items) => items.flatMap(due));
       const whole = outcomeOfWhole(rule, this.idleTransform(), sample);
       // Copy: the next sample reuses the buffer.
-      const isReused = whole.outcome === 'passed' && rule.set.length > 0;
+      const isReused = whole.outcome === 'passed' && (rule.set.length > 0 || rule.value !== null);
       return due(isReused ? { ...whole, payload: new Uint8Array(whole.payload) } : whole);
     });
   }
@@ -185,7 +188,7 @@ export class RuleForwarder implements RuleKind, ThrottleUser<Throttled> {
     this.withItems(message, (items) => {
       this.counts.matched.value += items.length;
       this.output.beginItems();
-      for (const item of items) this.takeOutcome(item, message, publication);
+      for (const item of this.itemTags.tagged(items, this.output.tags)) this.takeOutcome(item, message, publication);
       this.output.endItems();
     });
   }

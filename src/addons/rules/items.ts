@@ -29,6 +29,11 @@ export function itemsIn(value: unknown): Items | null {
   return { keys, values: keys.map((key) => Reflect.get(value, key)) };
 }
 
+/** The name or the index of an item, as text. */
+export function keyAt({ keys }: Items, index: number): string {
+  return String(keys === null ? index : keys[index]);
+}
+
 /** Makes a map of a list, in which each item is named by one of its fields. Throws rather than leave an item out. */
 export function keyBy(list: unknown, field: string): Map<string, unknown> {
   if (!Array.isArray(list)) throw new Error('keyBy() takes a list');
@@ -47,20 +52,22 @@ export function keyBy(list: unknown, field: string): Map<string, unknown> {
  * Makes one map of nested maps and lists, whose names and indexes it joins with "_". Any other value gets the name
  * "value". Throws rather than leave a value out.
  * @param renames never throw: cut a long name, and change one that is taken
+ * @param maxItems a longer list stays whole
  */
-export function flatten(value: unknown, renames = false): Map<string, unknown> {
+export function flatten(value: unknown, renames = false, maxItems = Number.POSITIVE_INFINITY): Map<string, unknown> {
   const flat = new Map<string, unknown>();
   const add = ({ keys, values }: Items, prefix: string): void => {
     for (let i = 0; i < values.length; i++) {
       const name = prefix + String(keys === null ? i : keys[i]);
       const isLong = name.length > LONGEST_NAME;
-      const inner = isLong ? null : itemsIn(values[i]);
+      const item = values[i];
+      const inner = isLong || (Array.isArray(item) && item.length > maxItems) ? null : itemsIn(item);
       if (inner !== null) add(inner, `${name}_`);
-      else if (!isLong && !flat.has(name)) flat.set(name, values[i]);
+      else if (!isLong && !flat.has(name)) flat.set(name, item);
       else if (renames)
         flat.set(
           freeName(name.slice(0, LONGEST_NAME), flat.size, (one) => flat.has(one)),
-          values[i],
+          item,
         );
       else if (isLong) throw new Error(`flatten(): a name has more than ${LONGEST_NAME} characters`);
       else throw new Error(`flatten(): two values have the name ${JSON.stringify(name)}`);
@@ -70,7 +77,7 @@ export function flatten(value: unknown, renames = false): Map<string, unknown> {
   return flat;
 }
 
-/** An item as a payload: text without quotes, anything else as JSON. Throws if it has no JSON form. */
+/** An item or a `value` as a payload: text without quotes, anything else as JSON. Throws if it has no JSON form. */
 export function itemText(item: unknown): string {
   return typeof item === 'string' ? item : writeJson(item);
 }

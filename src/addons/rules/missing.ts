@@ -1,12 +1,24 @@
 // Tells an expression that fails on a word for a missing value, as double("unavailable") does, from one that fails for
-// another reason. The first says that the device has no value, and the second says nothing. Used by expression.ts.
+// another reason. The first says that the device has no value, and the second says nothing.
 import { isMissing } from '../../formats/row.ts';
 import type { SyntaxNode } from './loop-cost.ts';
 
 /** The calls and operators that need numbers. */
 const COMPUTING: ReadonlySet<string> = new Set(['call', '+', '-', '*', '/', '%', '-_', '<', '<=', '>', '>=']);
 
+/** One of those words. */
+export const NO_VALUE = 'unavailable';
+
 export class MissingValue extends Error {}
+
+/** Whether an evaluation gives NO_VALUE, or fails on such a word. */
+export function lacksValue(evaluate: () => unknown): boolean {
+  try {
+    return evaluate() === NO_VALUE;
+  } catch (error) {
+    return error instanceof MissingValue;
+  }
+}
 
 /** The library gives a call its arguments as one list, and an operator its operands one by one. */
 type NodeHandler = (first: unknown, second: unknown, third: unknown, fourth: unknown) => unknown;

@@ -112,6 +112,11 @@ export class RuleOutput implements Flushable {
     return (this.publishes && chain.client.refusal?.(topic, payload, qos, this.options.retain, properties)) || null;
   }
 
+  /** As in RuleTarget. A rule with a table has no other target. */
+  get tags(): readonly string[] | null {
+    return this.options.toTable === '' ? null : (this.parts.targets.find(this.chosen[0])?.tags ?? null);
+  }
+
   /** Gives all results until endItems() one time, so that a query can tell which rows belong together. */
   beginItems(): void {
     if (!this.publishes) this.itemsArrived = this.parts.times.now();

@@ -13,6 +13,8 @@ import type { Journal } from '../../store/store.ts';
 
 /** A receiver to which a rule sends without a topic. base/receivers.ts declares the kinds. */
 export interface RuleTarget {
+  /** For InfluxDB, the columns that are tags. Rows with the same tags and time overwrite each other there. */
+  readonly tags?: readonly string[] | null;
   /** Why it would refuse a message of QoS 1 or 2 now; null if it would take or drop it. */
   refusal(): DropCause | null;
   /** May hold the result, and copies what it keeps. @param arrived when its input came; null = just now */

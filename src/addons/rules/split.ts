@@ -5,13 +5,14 @@ import type { Origin } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import { type Properties, propertiesMemory } from '../../mqtt/property.ts';
 import type { CompiledRule, RuleSource } from './compiler.ts';
-import { type ItemCount, type Items, MOST_ITEMS, stateOf } from './items.ts';
+import { type ItemCount, type Items, keyAt, MOST_ITEMS, stateOf } from './items.ts';
 import type { ResultContent } from './output.ts';
 import { type ChangedValue, MOST_BYTES } from './pace.ts';
-import type { NullFields, RuleInput, Transform, TransformOutcome } from './transform.ts';
+import type { NullFields, ResultFormat, RuleInput, Transform, TransformOutcome } from './transform.ts';
 
 /** Characters of a key that an error shows. */
 const SHOWN = 64;
+const CONTENT_TYPES = { json: 'application/json', text: 'text/plain', bytes: 'application/octet-stream' } as const;
 
 export interface ItemResult extends ResultContent {
   readonly outcome: 'passed';
@@ -55,7 +56,7 @@ export function outcomeOfWhole(rule: CompiledRule, transform: Transform, message
     return { outcome, key: null, error: '', observed };
   }
   const state = transform.stateFor(source, input.topic);
-  const properties = rule.set.length === 0 ? input.properties : described(input.properties, true);
+  const properties = described(input.properties, transform.format);
   const { topic, payload } = transform;
   return { outcome, key: null, state, topic, payload, properties, changed, nulls: transform.nulls() };
 }
@@ -103,11 +104,12 @@ function outcomesOf(
   rule: CompiledRule,
   transform: Transform,
   { source, input }: SplitInput,
-  { keys, values }: Items,
+  items: Items,
   count: ItemCount,
 ): ItemOutcome[] {
+  const { keys, values } = items;
   const outcomes: ItemOutcome[] = [];
-  const [ofText, ofJson] = [described(input.properties, false), described(input.properties, true)];
+  const byFormat: Partial<Record<ResultFormat, Properties | null>> = {};
   const propertyBytes = propertiesMemory(input.properties);
   const isPaced = rule.changed !== null || rule.options.throttleMs > 0;
   // A list that names its items may have other items at the same index in the next message.
@@ -115,8 +117,8 @@ function outcomesOf(
   const sender = transform.stateFor(source, input.topic);
   const stateAt = (key: string): string => stateOf(sender, isNamed ? transform.topic : key);
   for (let i = 0; i < values.length; i++) {
-    const key = String(keys === null ? i : keys[i]);
-    let outcome = transform.runItem(source, input, keys === null ? BigInt(i) : keys[i], values[i]);
+    const key = keyAt(items, i);
+    let outcome = transform.runItem(source, input, items, i);
     const changed = outcome === 'passed' ? transform.changedValue() : null;
     if (outcome === 'passed' && changed === null && rule.changed !== null) outcome = 'error';
     if (outcome !== 'passed') {
@@ -132,17 +134,16 @@ function outcomesOf(
     if (count.bytes > MOST_BYTES)
       return whole('error', `each: the results have more than ${MOST_BYTES >> 20} MB`, true);
     const state = isPaced ? stateAt(key) : input.topic;
-    const properties = rule.set.length === 0 && typeof values[i] === 'string' ? ofText : ofJson;
+    const properties = (byFormat[transform.format] ??= described(input.properties, transform.format));
     outcomes.push({ outcome, key, state, topic, payload, properties, changed, nulls: transform.nulls() });
   }
   return outcomes;
 }
 
 /** The input's properties, with the format of the result. */
-function described(properties: Properties | null, isJson: boolean): Properties | null {
-  return (
-    properties && { ...properties, payloadFormatIndicator: 1, contentType: isJson ? 'application/json' : 'text/plain' }
-  );
+function described(properties: Properties | null, format: ResultFormat): Properties | null {
+  if (properties === null || format === 'input') return properties;
+  return { ...properties, payloadFormatIndicator: format === 'bytes' ? 0 : 1, contentType: CONTENT_TYPES[format] };
 }
 
 /** The error, with the item that has caused it. */

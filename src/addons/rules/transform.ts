@@ -2,16 +2,13 @@
 // injected clock. Called by split.ts for each message and by trial.ts for samples. A bad message yields an outcome with
 // a reason, never an exception.
 
-import { isUtf8 } from 'node:buffer';
 import { BoundedCache } from '../../base/collections/bounded.ts';
-import { hasMoreValues, parseJson, writeJson } from '../../base/text/json.ts';
-import { jsonErrorAt, readJson } from '../../base/text/json-reader.ts';
+import { hasMoreValues, writeJson } from '../../base/text/json.ts';
 import {
   asSent,
   MISSING_MEMBER,
   SPREAD,
   TIME,
-  withoutClosingNul,
   writeFailedRow,
   writeRowFields,
   writeRowTime,
@@ -22,13 +19,20 @@ import type { Properties } from '../../mqtt/property.ts';
 import { capturesOf, fillFromJson, fillTemplate } from '../../mqtt/template.ts';
 import { isTopicName } from '../../mqtt/topic.ts';
 import { type CompiledRule, givesText, type RuleSource } from './compiler.ts';
-import { mayHideType, withPlainTypes } from './exact.ts';
 import type { Expression, Scope, WindowSummary } from './expression.ts';
 import { type Items, itemsIn, itemText, MOST_ITEMS, stateOf } from './items.ts';
 import { TooMuchWork } from './loop-cost.ts';
-import { MissingValue } from './missing.ts';
+import { lacksValue, MissingValue, NO_VALUE } from './missing.ts';
 import { type ChangedValue, numberIn } from './pace.ts';
-import type { RuleOptions } from './rules.ts';
+import {
+  beginsLikeJson,
+  beginsLikeObject,
+  jsonIn,
+  mayHaveNonNumbers,
+  syntaxErrorOf,
+  type UnparsedPayload,
+  unparsed,
+} from './payload.ts';
 
 /** A rule's view of a message. */
 export interface RuleInput {
@@ -53,7 +57,15 @@ export interface NullFields {
 /** Result of run(). `filtered`: by `where`; `error`: see the `error` field. */
 export type TransformOutcome = 'passed' | 'filtered' | 'not-json' | 'invalid-topic' | 'missing-field' | 'error';
 
-const BEGINS_LIKE_JSON = /^\s*[{[]/;
+/** What the payload of a result is; `input`: it is that of the message. */
+export type ResultFormat = 'input' | 'json' | 'text' | 'bytes';
+
+/** A message in which each NaN and infinity is the word NO_VALUE. */
+interface WordedMessage {
+  readonly scope: Scope;
+  readonly items: readonly unknown[];
+}
+
 const EPOCH = new Date(0);
 const NOTHING = new Uint8Array(0);
 const NO_INPUT: RuleInput = {
@@ -73,8 +85,6 @@ const LONG_CHARACTERS = 256;
 const SCRATCH_BYTES = 16_384;
 /** Maximum UTF-8 bytes per UTF-16 code unit. */
 const MOST_BYTES_A_UNIT = 3;
-/** Payloads up to this size are scanned byte by byte. */
-const SHORT_BYTES = 1024;
 
 export class Transform {
   /** Results of the last run() that passed: the payload is bytes[start, end), valid until the next run(). */
@@ -82,9 +92,10 @@ export class Transform {
   bytes: Uint8Array = NOTHING;
   start = 0;
   end = 0;
+  format: ResultFormat = 'input';
   /** The message of the last run() that returned `error`. */
   error = '';
-  /** With `error`: the message is too large or cannot be decoded, so it is unknown what the rule would make of it. */
+  /** With `error`: the message is too large or broken, so it is unknown what the rule would make of it. */
   isUnread = false;
   /** For a row, an alarm or a window: the keys of `set` that failed and are NULL. `error` describes the last one. */
   private readonly failedColumns: string[] = [];
@@ -121,6 +132,13 @@ export class Transform {
   private syntaxError: string | undefined;
   /** The payload is given as text or bytes. */
   private isUnparsed = false;
+  /** The bytes of which `payload` is the JSON value; valid while its message is being handled. */
+  private json: Buffer | null = null;
+  /** See withWords(); undefined until it is needed. */
+  private worded: WordedMessage | null | undefined;
+  /** With `each`: the items of the message, and the index of the one at hand. */
+  private itemCount = 0;
+  private itemIndex = 0;
   /** Allocated on first use. */
   private scratch: Buffer | null = null;
   /** Cached output topics, for sources whose target does not depend on the payload. */
@@ -166,6 +184,8 @@ export class Transform {
     scope.topic = input.topic;
     this.syntaxError = undefined;
     this.isUnread = false;
+    this.json = null;
+    this.worded = undefined;
     scope.qos = QOS[qos];
     scope.retain = input.retain;
     scope.clientId = clientId;
@@ -175,9 +195,9 @@ export class Transform {
       this.isUnread = decoded === null || (decoded === undefined && this.isTooLarge(input));
       if (this.isUnread) return 'error';
       this.measured = decoded !== undefined;
-      const { payload: form, toTable } = rule.options;
-      const parsed =
-        decoded ?? (form === 'auto' || form === 'json' ? jsonIn(payloadOf(input), toTable !== '') : undefined);
+      const form = rule.options.payload;
+      if (decoded === undefined && (form === 'auto' || form === 'json')) this.json = payloadOf(input);
+      const parsed = this.json === null ? decoded : jsonIn(this.json);
       this.isUnparsed = parsed === undefined;
       if (this.isUnparsed && form === 'json') return 'not-json';
       scope.payload = this.isUnparsed ? unparsed(payloadOf(input), form) : parsed;
@@ -185,7 +205,15 @@ export class Transform {
     if (needs.rawPayload) scope.rawPayload = asSent(payloadOf(input));
     if (needs.properties) scope.properties = propertiesOf(input.properties);
     if (needs.now) scope.now = new Date(this.now());
-    return 'passed';
+    if (!this.isBroken()) return 'passed';
+    this.isUnread = true;
+    this.error = syntaxErrorOf(scope.payload as UnparsedPayload);
+    return 'error';
+  }
+
+  /** Sets `active` for the `where` of a rule with `for`. */
+  setActive(isActive: boolean): void {
+    this.scope.active = isActive;
   }
 
   /** As run(), but only up to `where`. */
@@ -210,6 +238,7 @@ export class Transform {
 
   /** Call before runItem(); false if the expressions would take too long for all these items: see `error`. */
   beginItems({ values }: Items): boolean {
+    this.itemCount = values.length;
     try {
       for (const one of this.perItem) one.beginItems(this.scope, values, this.rule.options.maxValues);
       return true;
@@ -220,16 +249,14 @@ export class Transform {
   }
 
   /** As run(), for an item of the message that was read. The payload is then all of `bytes`. */
-  runItem(source: RuleSource, input: RuleInput, key: unknown, item: unknown): TransformOutcome {
-    this.scope.key = key;
-    this.scope.item = item;
+  runItem(source: RuleSource, input: RuleInput, items: Items, index: number): TransformOutcome {
+    this.takeItem(items, index);
     return this.result(source, input);
   }
 
   /** As runItem(), but only up to `where`. */
-  selectItem(key: unknown, item: unknown): TransformOutcome {
-    this.scope.key = key;
-    this.scope.item = item;
+  selectItem(items: Items, index: number): TransformOutcome {
+    this.takeItem(items, index);
     return this.filter();
   }
 
@@ -240,6 +267,7 @@ export class Transform {
       if (value !== null) return value.evaluate(this.scope, options.maxValues) ?? null;
       return (each === null ? this.scope.payload : this.scope.item) ?? null;
     } catch (error) {
+      if (value !== null && this.meetsNonNumber(value)) return null;
       this.fail('value', error);
       return undefined;
     }
@@ -287,7 +315,7 @@ export class Transform {
       this.write(json);
       return;
     }
-    if (needs.payload) scope.payload = jsonIn(Buffer.from(json), false);
+    if (needs.payload) scope.payload = jsonIn(Buffer.from(json));
     if (needs.now) scope.now = new Date(this.now());
     scope.rawPayload = json;
     this.buildReport(topic);
@@ -329,19 +357,56 @@ export class Transform {
     const lacksField = this.rule.fields.has(/^No such key: (.*)/.exec(error)?.[1] ?? '');
     const broken = this.brokenJson();
     if (!lacksField) return broken === null ? error : `${error}; ${broken}`;
-    this.syntaxError ??= syntaxErrorOf(payload);
+    this.syntaxError ??= syntaxErrorOf(payload as UnparsedPayload);
     return this.syntaxError;
   }
 
   /** Why a payload that begins like JSON is none; null for any other payload. */
   brokenJson(): string | null {
-    const { payload } = this.scope;
-    if (this.rule.options.payload !== 'auto' || !this.isUnparsed) return null;
-    const start =
-      typeof payload === 'string' ? payload : String.fromCharCode(...(payload as Uint8Array).subarray(0, 1));
-    if (!BEGINS_LIKE_JSON.test(start)) return null;
+    const payload = this.scope.payload as UnparsedPayload;
+    if (this.rule.options.payload !== 'auto' || !this.isUnparsed || !beginsLikeJson(payload)) return null;
     this.syntaxError ??= syntaxErrorOf(payload);
     return this.syntaxError;
+  }
+
+  private isBroken(): boolean {
+    const { options, takesBroken, readsFields } = this.rule;
+    if (!this.isUnparsed || options.payload !== 'auto' || takesBroken) return false;
+    const payload = this.scope.payload as UnparsedPayload;
+    // Binary data may begin with any bytes, but has no fields. JSON in Latin-1 does.
+    return (typeof payload === 'string' || readsFields) && beginsLikeObject(payload);
+  }
+
+  private takeItem({ keys, values }: Items, index: number): void {
+    this.scope.key = keys === null ? BigInt(index) : keys[index];
+    this.scope.item = values[index];
+    this.itemIndex = index;
+  }
+
+  /**
+   * Whether an expression that has failed or given null has done so because of a NaN or an infinity. Unlike a null that
+   * the device has sent, that says that the value is gone. So it is evaluated again, with a word in their place.
+   */
+  private meetsNonNumber(expression: Expression): boolean {
+    if (this.worded === undefined) this.worded = this.withWords();
+    if (this.worded === null) return false;
+    const { scope, items } = this.worded;
+    const item = items.length === this.itemCount ? items[this.itemIndex] : this.scope.item;
+    const worded = { ...this.scope, payload: scope.payload, item, nonNumber: NO_VALUE };
+    return lacksValue(() => expression.evaluate(worded, this.rule.options.maxValues));
+  }
+
+  /** null if the message that was read has no NaN and no infinity. */
+  private withWords(): WordedMessage | null {
+    const { json, rule } = this;
+    const hasWords = json !== null && !this.isUnparsed && mayHaveNonNumbers(json);
+    if (!hasWords && !rule.unpacks) return null;
+    const scope = { ...this.scope, nonNumber: NO_VALUE, ...(hasWords && { payload: jsonIn(json, NO_VALUE) }) };
+    try {
+      return { scope, items: itemsIn(rule.each?.evaluate(scope, rule.options.maxValues))?.values ?? [] };
+    } catch {
+      return { scope, items: [] };
+    }
   }
 
   private result(source: RuleSource, input: RuleInput): TransformOutcome {
@@ -428,7 +493,9 @@ export class Transform {
     this.bytes = input.buffer;
     this.start = input.payloadStart;
     this.end = input.payloadEnd;
-    if (rule.set.length === 0) return rule.each === null ? 'passed' : this.buildItem();
+    this.format = 'input';
+    if (rule.set.length === 0) return rule.each === null && rule.value === null ? 'passed' : this.buildValue();
+    this.format = 'json';
     let json = '{';
     const spread = this.spreads ? new Map<string, string>() : null;
     for (let i = 0; i < rule.set.length; i++) {
@@ -459,6 +526,7 @@ export class Transform {
   private buildRow(): 'passed' {
     const { rule, keys, failedColumns } = this;
     failedColumns.length = 0;
+    this.format = 'json';
     let json = '{';
     for (let i = 0; i < rule.set.length; i++) {
       const [name, expression] = rule.set[i];
@@ -466,11 +534,14 @@ export class Transform {
       try {
         const value = expression.evaluate(this.scope, rule.options.maxValues);
         // double() makes NaN of the word "nan".
-        if (typeof value === 'number' && !Number.isFinite(value) && !this.measured)
+        const isNonNumber = typeof value === 'number' && !Number.isFinite(value);
+        if (isNonNumber && !this.measured)
           throw new (Number.isNaN(value) ? MissingValue : Error)(`${value} is no number`);
-        member = this.memberOf(name, expression, value);
+        const isGone = name !== SPREAD && (isNonNumber || (value === null && this.meetsNonNumber(expression)));
+        member = isGone ? MISSING_MEMBER : this.memberOf(name, expression, value);
       } catch (error) {
-        if (error instanceof MissingValue) member = MISSING_MEMBER;
+        if (error instanceof MissingValue || (name !== SPREAD && this.meetsNonNumber(expression)))
+          member = MISSING_MEMBER;
         if (!rule.options.lenient) failedColumns.push(name);
         this.error = `set.${name}: ${this.explained(textOf(error))}`;
       }
@@ -489,15 +560,26 @@ export class Transform {
     return writeRowValue(value, givesText(this.rule.options, expression));
   }
 
-  private buildItem(): TransformOutcome {
-    const { item } = this.scope;
+  /** The result is `value`, or else the item. */
+  private buildValue(): TransformOutcome {
+    const { value: expression, options } = this.rule;
     try {
-      if (typeof item === 'number' && !Number.isFinite(item) && !this.measured)
-        throw new Error(`${item} has no JSON form`);
-      this.write(itemText(item));
+      const value = expression === null ? this.scope.item : expression.evaluate(this.scope, options.maxValues);
+      if (typeof value === 'number' && !Number.isFinite(value) && !this.measured)
+        throw new Error(`${value} has no JSON form`);
+      if (expression !== null && value instanceof Uint8Array) {
+        this.format = 'bytes';
+        this.bytes = value;
+        this.start = 0;
+        this.end = value.length;
+        return 'passed';
+      }
+      this.format = typeof value === 'string' ? 'text' : 'json';
+      this.write(itemText(value));
       return 'passed';
     } catch (error) {
-      this.error = textOf(error);
+      if (expression === null) this.error = textOf(error);
+      else this.fail('value', error);
       return 'error';
     }
   }
@@ -562,47 +644,6 @@ function captured(source: RuleSource, topic: string): readonly string[] {
 
 function payloadOf({ buffer, payloadStart, payloadEnd }: RuleInput): Buffer {
   return Buffer.from(buffer.buffer, buffer.byteOffset + payloadStart, payloadEnd - payloadStart);
-}
-
-/**
- * Undefined if the payload is not JSON. An object or a list may end in the NUL of a device that is written in C.
- * @param anyMayEndInNul so may a number or a quoted text, which is otherwise plain text with its NUL
- */
-export function jsonIn(bytes: Buffer, anyMayEndInNul: boolean): unknown {
-  const ascii = bytes.length <= SHORT_BYTES && isAscii(bytes);
-  // JSON must be UTF-8; checking first is cheaper than parsing text with replacement characters.
-  if (!ascii && !isUtf8(bytes)) return undefined;
-  const text = ascii ? bytes.toString('latin1') : bytes.toString();
-  const hasNul = text.endsWith('\0') && (anyMayEndInNul || BEGINS_LIKE_JSON.test(text));
-  const json = hasNul ? (withoutClosingNul(text) ?? text) : text;
-  let value = parseJson(json);
-  if (value === undefined) value = withNonNumbers(json);
-  return value !== undefined && mayHideType(text) ? withPlainTypes(value) : value;
-}
-
-/** An object or a list in which Python has written NaN or Infinity; undefined if the text is anything else. */
-function withNonNumbers(text: string): unknown {
-  try {
-    return BEGINS_LIKE_JSON.test(text) && /NaN|Infinity/.test(text) ? readJson(text, true, true) : undefined;
-  } catch {
-    return undefined;
-  }
-}
-
-function unparsed(bytes: Buffer, form: RuleOptions['payload']): string | Uint8Array {
-  return form === 'text' ? bytes.toString() : form === 'bytes' ? Uint8Array.from(bytes) : asSent(bytes);
-}
-
-function syntaxErrorOf(payload: unknown): string {
-  if (typeof payload !== 'string') return 'the payload is not JSON, since it is not UTF-8';
-  const at = jsonErrorAt(withoutClosingNul(payload) ?? payload, true);
-  return `the payload is not JSON ${at < payload.length ? `at character ${at + 1}` : 'since it ends too early'}`;
-}
-
-function isAscii(bytes: Uint8Array): boolean {
-  let all = 0;
-  for (let i = 0; i < bytes.length; i++) all |= bytes[i];
-  return all < 0x80;
 }
 
 function propertiesOf(properties: Properties | null): unknown {

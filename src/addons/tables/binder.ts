@@ -90,6 +90,11 @@ export class RowBinder {
     return this.key.length > 0 || (this.jobId !== null && this.jobKeys.length > 0);
   }
 
+  /** Whether the rows of a key replace each other by their time. */
+  private get competes(): boolean {
+    return this.time !== null && this.key.length > 0 && !this.key.includes(this.time);
+  }
+
   /** Whether it has a `key`, but no unique index of exactly those columns. */
   get lacksKey(): boolean {
     const key = this.keyNames.map((name) => name.toLowerCase());
@@ -121,6 +126,8 @@ export class RowBinder {
     const { present, columns, hasArrival } = this.shapeOf(row);
     const { jobId, timeMs } = row;
     const values: BoundValue[] = present.map((member, i) => {
+      // keyed() replaces such a time, which need not fit.
+      if (columns[i] === this.time && this.competes && keyedTimeOf(row).isUnset) return null;
       if (holdsText(columns[i]) && isNumber(row.sorts[member]) && !this.key.includes(columns[i]))
         watch.mixed(columns[i]);
       return fitted(row.values[member], columns[i], watch.rounded, timeMs);
@@ -205,6 +212,6 @@ export function timeMsOf({ names, values, timeMs }: ParsedRow): number {
   if (at < 0) return timeMs;
   const own = values[at];
   if (own instanceof Date) return own.getTime();
-  const utc = typeof own === 'object' || typeof own === 'boolean' ? null : timeInUtc(own, timeMs);
+  const utc = typeof own === 'object' || typeof own === 'boolean' ? null : timeInUtc(own, timeMs, true);
   return utc === null ? Number.POSITIVE_INFINITY : Date.parse(utc);
 }

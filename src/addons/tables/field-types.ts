@@ -2,6 +2,9 @@
 // the types again in each shard. So the first value decides here, until the field's expression changes or the server
 // names another type. A value that does not fit goes into a field beside it.
 //
+// A number *tries* its own field in every batch, whatever type that has here: the server may have begun a new shard,
+// lost the measurement, or have no types at all. If the server takes the batch, the field is a float from then on.
+//
 //   table  FIELDS_TABLE and the name of the table
 //   key    the name of the field
 //   value  a JSON list: its type, its column, and the digest of what has filled that column
@@ -13,6 +16,8 @@ import type { FillingRule } from '../rules/rules.ts';
 import { escapeName } from './line-protocol.ts';
 
 export const FIELDS_TABLE = 'table-fields:';
+/** Version 1 names one conflict in each answer, and a hundred lasting ones must not cost a hundred requests. */
+const MAX_FAILED_TRIALS = 4;
 
 /** The types that InfluxDB knows. */
 const TYPES = ['float', 'integer', 'unsigned', 'boolean', 'string'] as const;
@@ -48,6 +53,10 @@ export class FieldTypes {
   /** In this batch: the fields whose type the server has named, and those for which its shards name different ones. */
   private readonly learned = new Set<string>();
   private readonly contested = new Set<string>();
+  /** The fields that numbers try in the request at hand. */
+  private readonly tried = new Map<string, KnownField>();
+  /** The requests of this batch that were rejected while numbers tried their fields. */
+  private failedTrials = 0;
 
   /** @param measurement says where the points go, so that the types of another place are forgotten */
   constructor(table: string, measurement: string, memory: FieldMemory | null) {
@@ -60,7 +69,14 @@ export class FieldTypes {
     return this.fields.size;
   }
 
+  /** Whether a rule without `set` adds the fields of its payloads. */
+  get hasUnaskedFields(): boolean {
+    return this.rules?.some(({ withFields }) => withFields !== undefined) === true;
+  }
+
   beginBatch(): void {
+    this.tried.clear();
+    this.failedTrials = 0;
     this.learned.clear();
     this.contested.clear();
     const { memory } = this;
@@ -86,22 +102,47 @@ export class FieldTypes {
     return this.fields.get(field)?.type;
   }
 
-  /** @param taken the other names in the point */
-  fieldFor(column: string, value: FieldValue, taken: readonly string[]): KnownField {
+  /**
+   * @param taken the other names in the point
+   * @param mayAdd false: the result is null if the value needs a new field
+   */
+  fieldFor(column: string, value: FieldValue, taken: readonly string[], mayAdd = true): KnownField | null {
     const sort = typeof value === 'string' ? 'text' : typeof value === 'boolean' ? 'boolean' : 'number';
     for (let name = column; ; name += `_${sort}`) {
       if (name !== column && taken.includes(name)) continue;
+      if (!mayAdd && !this.fields.has(name)) return null;
       const field = this.fields.get(name) ?? this.remember(knownField(name, FIRST_TYPES[sort], column));
       if (fits(value, field.type) && !this.contested.has(name)) return field;
+      if (sort !== 'number' || name !== column || this.learned.has(name) || this.failedTrials >= MAX_FAILED_TRIALS)
+        continue;
+      const float = this.tried.get(name) ?? { ...field, type: 'float' };
+      this.tried.set(name, float);
+      return float;
     }
   }
 
-  /** Takes the type that the server has named. False if sending the batch again would change nothing. */
-  learn(name: string, type: FieldType): boolean {
+  /** The server has taken the request. */
+  accepted(): void {
+    for (const field of this.tried.values()) this.remember(field);
+  }
+
+  /**
+   * Takes the types that the server has named in rejecting the request. False if sending the batch again would change
+   * nothing. If it names none, the numbers may still be the cause, and try no more in this batch.
+   */
+  rejected(conflicts: ReadonlyMap<string, FieldType>): boolean {
+    const hasLearned = [...conflicts].filter(([name, type]) => this.learn(name, type)).length > 0;
+    if (this.tried.size === 0) return hasLearned;
+    this.tried.clear();
+    this.failedTrials = hasLearned ? this.failedTrials + 1 : MAX_FAILED_TRIALS;
+    return true;
+  }
+
+  private learn(name: string, type: FieldType): boolean {
     const field = this.fields.get(name);
-    if (field === undefined || field.type === type || this.contested.has(name)) return false;
+    if (field === undefined || this.contested.has(name) || (field.type === type && !this.tried.has(name))) return false;
     (this.learned.has(name) ? this.contested : this.learned).add(name);
-    this.remember({ ...field, type });
+    if (field.type !== type) this.remember({ ...field, type });
     return true;
   }
 

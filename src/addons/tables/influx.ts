@@ -8,6 +8,7 @@
 import type { Clock } from '../../base/clock.ts';
 import { remember } from '../../base/collections/bounded.ts';
 import { errorText } from '../../base/errors.ts';
+import { withPrecision } from '../../base/net/influx-url.ts';
 import { credentialsOf } from '../../base/net/url.ts';
 import { readRegularFile } from '../../base/system/regular-file.ts';
 import { decodeSecret } from '../../base/text/user-text.ts';
@@ -105,12 +106,12 @@ export class InfluxWriter implements RowWriter {
         if (!REJECTIONS.includes(result.status)) return this.failureOf(result);
         const answer = new InfluxAnswer(result.body);
         const conflicts = answer.conflicts();
-        if (conflicts.has('topic') && this.encoder.keepTopicField()) continue;
-        if ([...conflicts].filter(([field, type]) => types.learn(field, type)).length > 0) continue;
+        const hasMovedTag = this.encoder.keepFields(conflicts);
+        if (types.rejected(conflicts) || hasMovedTag) continue;
         const bad = answer.refused(lines);
         if (bad === null) return this.failureOf(result);
         for (const [line, reason] of bad) refused.set(indexes[line], `${result.why}: ${reason}`);
-      }
+      } else types.accepted();
       if (sentMs.size > 0) for (const jobId of batch.jobIds) sentMs.delete(jobId ?? '');
       if (skipped.size > 0) this.notices.once('TAB-EMPTY', {});
       return { ...NOTHING_DONE, settled: batch.rows.length, refused, skipped };
@@ -173,7 +174,7 @@ export class InfluxWriter implements RowWriter {
     this.client?.http.close();
     const headers: [string, string][] = [['content-type', 'text/plain; charset=utf-8']];
     if (authorization !== null) headers.push(['authorization', authorization]);
-    this.client = { http: new HttpClient({ url, tls, headers }, this.clock), authorization };
+    this.client = { http: new HttpClient({ url: withPrecision(url), tls, headers }, this.clock), authorization };
     return this.client.http;
   }
 }

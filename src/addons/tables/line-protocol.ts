@@ -3,7 +3,7 @@
 //
 //   measurement,tag=text,tag=text field=1.5,field="text",field=true nanoseconds
 import { cutText } from '../../base/text/cut.ts';
-import { isNumberText, type RowValue, TIME, TOPIC_TAG, withoutClosingNul } from '../../formats/row.ts';
+import { isNumberText, KEY_TAG, type RowValue, TIME, TOPIC_TAG, withoutClosingNul } from '../../formats/row.ts';
 import { timeInUtc } from '../../mqtt/time-value.ts';
 import type { ParsedRow } from './binder.ts';
 import { RowError } from './database.ts';
@@ -35,9 +35,12 @@ interface LineShape {
   readonly isNoField: readonly boolean[];
   /** -1 if the row has no time of its own. */
   readonly time: number;
-  /** The index of TOPIC_TAG, or -1. */
-  readonly topic: number;
+  /** The index of TOPIC_TAG or KEY_TAG, or -1, and the name of that tag. */
+  readonly added: number;
+  readonly addedTag: string | null;
 }
+
+const NO_SHAPE: LineShape = { names: [], tags: [], isNoField: [], time: -1, added: -1, addedTag: null };
 
 export class LineEncoder {
   private readonly measurement: string;
@@ -45,43 +48,48 @@ export class LineEncoder {
   private readonly types: FieldTypes;
   private readonly notices: Notices;
   private readonly spreader: FieldSpreader;
-  private shape: LineShape = { names: [], tags: [], isNoField: [], time: -1, topic: -1 };
-  private topicTag: 'topic' | 'topic_tag' = 'topic';
+  private shape = NO_SHAPE;
+  /** The tags that rows have got beside those of the table, and the ones among them that the server has as fields. */
+  private readonly addedTags = new Set<string>();
+  private readonly takenTags = new Set<string>();
 
   constructor(measurement: string, tags: readonly string[], types: FieldTypes, notices: Notices) {
     this.measurement = measurement.replace(/[, ]/g, '\\$&');
     this.tags = tags;
     this.types = types;
     this.notices = notices;
-    this.spreader = new FieldSpreader(tags, types, notices);
+    this.spreader = new FieldSpreader(tags, types);
   }
 
-  /** Version 3 has `topic` as a field, so the tag goes beside it. False if that changes nothing. */
-  keepTopicField(): boolean {
-    if (this.shape.topic < 0 || this.topicTag !== 'topic') return false;
-    this.topicTag = 'topic_tag';
-    this.shape = { ...this.shape, names: [] };
-    return true;
+  /** If version 3 has a field with the name of a tag that we add, the tag goes beside it. False if it has none. */
+  keepFields(conflicts: ReadonlyMap<string, FieldType>): boolean {
+    const taken = [...this.addedTags].filter((tag) => conflicts.has(tag) && !this.takenTags.has(tag));
+    for (const tag of taken) this.takenTags.add(tag);
+    this.shape = NO_SHAPE;
+    return taken.length > 0;
   }
 
   /** null if the row has no field. Throws RowError if its time is none. */
   lineOf(given: ParsedRow): string | null {
-    const row = this.spreader.spread(given);
+    const { spreader } = this;
+    const row = spreader.spread(given);
     const { names, values } = row;
     const shape = this.shapeOf(given.names);
     const time = nanosecondsOf(row, shape.time);
     const fields: string[] = [];
+    const overflow: number[] = [];
     for (let i = 0; i < names.length; i++) {
-      if (i < shape.names.length && shape.isNoField[i]) continue;
+      const isNamed = i < shape.names.length;
+      if (isNamed && shape.isNoField[i]) continue;
       // Version 3 takes no field with the name of a tag.
-      const value = names[i] === this.topicTag && values[i] === values[shape.topic] ? null : this.valueOf(row, i);
-      if (value === null) continue;
-      const column = names[i];
-      const { name, type, prefix } = this.types.fieldFor(column, value, names);
-      if (name !== column) this.notices.once('TAB-BESIDE', { column, field: name });
-      if (type === 'float' && typeof value === 'bigint' && !isDouble(value))
-        this.notices.once('TAB-ROUNDED', { column });
-      fields.push(prefix + literalOf(value, type));
+      const value = names[i] === shape.addedTag && values[i] === values[shape.added] ? null : this.valueOf(row, i);
+      if (value !== null && !this.addField(fields, names[i], value, names, isNamed || spreader.hasRoom))
+        overflow.push(i);
+    }
+    if (overflow.length > 0) {
+      const [field, text] = spreader.overflowOf(row, overflow);
+      this.notices.once('TAB-FIELDS', { field });
+      this.addField(fields, field, text, names, true);
     }
     if (fields.length === 0) return null;
     let series = this.measurement;
@@ -94,34 +102,65 @@ export class LineEncoder {
     return [series, fields.join(','), time].join(' ');
   }
 
+  /** False if the value needs a new field, and may not add one. */
+  private addField(
+    fields: string[],
+    column: string,
+    value: FieldValue,
+    names: readonly string[],
+    mayAdd: boolean,
+  ): boolean {
+    const { types, notices } = this;
+    const isNewText = typeof value === 'string' && types.typeOf(column) === undefined;
+    const field = types.fieldFor(column, value, names, mayAdd);
+    if (field === null) return false;
+    const { name, type, prefix } = field;
+    if (name !== column) notices.once('TAB-BESIDE', { column, field: name });
+    if (isNewText && !types.isText(column) && numberIn(value) !== null) notices.once('TAB-QUOTED', { column });
+    if (type === 'float' && typeof value === 'bigint' && !isDouble(value)) notices.once('TAB-ROUNDED', { column });
+    fields.push(prefix + literalOf(value, type));
+    return true;
+  }
+
   /** null if the point has no such field. */
   private valueOf({ names, values, sorts }: ParsedRow, i: number): FieldValue | null {
     const given = values[i];
-    // A field of text takes any text as it is, even "none" or "1.10". But those must not make a field one of text.
-    const holdsText = typeof given === 'string' && this.types.typeOf(names[i]) === 'string';
-    if (given === null || (sorts[i] === 'null' && !holdsText)) return null;
+    const type = typeof given === 'string' ? this.types.typeOf(names[i]) : undefined;
+    // A field of text takes a word such as "none" as it is. But that word must not make a field one of text.
+    if (given === null || (sorts[i] === 'null' && type !== 'string')) return null;
     if (typeof given === 'boolean') return given;
     if (typeof given === 'number' || typeof given === 'bigint') return Number.isFinite(Number(given)) ? given : null;
     const text = plainText(given);
-    return typeof given === 'string' && !holdsText && !this.types.isText(names[i]) ? (numberIn(text) ?? text) : text;
+    // Text that looks like a number may be an id or a colour, unless its field says otherwise.
+    const holdsNumbers = type !== undefined && type !== 'string' && type !== 'boolean';
+    return holdsNumbers && !this.types.isText(names[i]) ? (numberIn(text) ?? text) : text;
   }
 
   private shapeOf(names: readonly string[]): LineShape {
     const { shape, tags } = this;
     if (shape.names.length === names.length && shape.names.every((name, i) => name === names[i])) return shape;
     const time = names.findIndex((name) => name.toLowerCase() === TIME);
-    const topic = names.indexOf(TOPIC_TAG);
-    const own = tags.filter((tag) => names.includes(tag) && (topic < 0 || tag !== this.topicTag));
+    const added = names.findIndex((name) => name === TOPIC_TAG || name === KEY_TAG);
+    const addedTag = added < 0 ? null : this.nameOfTag(names[added], names);
+    const own = tags.filter((tag) => names.includes(tag) && tag !== addedTag);
     this.shape = {
       names,
-      tags: [...own, ...(topic < 0 ? [] : [this.topicTag])]
+      tags: [...own, ...(addedTag === null ? [] : [addedTag])]
         .sort()
-        .map((tag) => [own.includes(tag) ? names.indexOf(tag) : topic, `,${escapeName(tag)}=`]),
-      isNoField: names.map((name, i) => i === time || i === topic || tags.includes(name)),
+        .map((tag) => [own.includes(tag) ? names.indexOf(tag) : added, `,${escapeName(tag)}=`]),
+      isNoField: names.map((name, i) => i === time || i === added || tags.includes(name)),
       time,
-      topic,
+      added,
+      addedTag,
     };
     return this.shape;
+  }
+
+  private nameOfTag(member: string, names: readonly string[]): string {
+    const [tag, beside] = member === TOPIC_TAG ? ['topic', 'topic_tag'] : ['key', 'key_tag'];
+    const isTaken = this.takenTags.has(tag) || (member === KEY_TAG && names.includes(tag));
+    if (!isTaken) this.addedTags.add(tag);
+    return isTaken ? beside : tag;
   }
 }
 

@@ -1,7 +1,18 @@
 // What a table's writer has for the log. It may run in a thread, so its notices travel with its next outcome.
 
 type NoticeName =
-  'CREATED' | 'COLUMN' | 'REPEATS' | 'ROUNDED' | 'MIXED' | 'KEEP' | 'READERS' | 'EMPTY' | 'OLDER' | 'BESIDE' | 'FIELDS';
+  | 'CREATED'
+  | 'COLUMN'
+  | 'REPEATS'
+  | 'ROUNDED'
+  | 'MIXED'
+  | 'KEEP'
+  | 'READERS'
+  | 'EMPTY'
+  | 'OLDER'
+  | 'BESIDE'
+  | 'FIELDS'
+  | 'QUOTED';
 
 export interface TableNotice {
   readonly id: `TAB-${NoticeName}`;

@@ -84,7 +84,7 @@ function instantOf(value: BoundValue): string | null {
   const text = String(value);
   if (USUAL_INSTANT.test(text)) return text;
   const utc = /^\d+(?:\.\d+)?$/.test(text)
-    ? timeInUtc(Number(text), 0)
+    ? timeInUtc(Number(text), 0, true)
     : (timeInUtc(`${text}Z`, 0) ?? timeInUtc(text, 0));
   return utc?.replace(/(\.\d{3}\d*?)0+Z$/, '$1Z') ?? null;
 }

@@ -5,7 +5,7 @@ import type { MetricSpec, Metrics } from '../../base/metrics.ts';
 import { receiverParty, TABLE_KIND } from '../../base/receivers.ts';
 import type { Engine } from '../../broker/broker.ts';
 import type { TableConfig } from '../../config/config.ts';
-import { withTopicTag } from '../../formats/row.ts';
+import { TOPIC_TAG, withTag } from '../../formats/row.ts';
 import type { ArrivalTime } from '../../mqtt/arrival-time.ts';
 import { Message, type Publication } from '../../mqtt/message.ts';
 import { limitsOf, type Queue, type QueueDrop } from '../../queue/queue.ts';
@@ -113,6 +113,10 @@ export class RunningTable implements RuleTarget {
     return this.sender.warning;
   }
 
+  get tags(): readonly string[] | null {
+    return this.settings.server === 'influx' ? (this.settings.tags ?? []) : null;
+  }
+
   refusal(): 'store-full' | null {
     return this.sink.refusal();
   }
@@ -134,7 +138,7 @@ export class RunningTable implements RuleTarget {
     if (this.settings.server !== 'influx') return payload;
     const rule = this.parts.ruleNamed(result.origin.clientId.slice('rule:'.length));
     if (rule?.withFields !== undefined) return Buffer.from(rule.withFields(payload.toString()));
-    return rule && this.lacksTopic(rule) ? Buffer.from(withTopicTag(payload.toString(), result.topic)) : payload;
+    return rule && this.lacksTopic(rule) ? Buffer.from(withTag(payload.toString(), TOPIC_TAG, result.topic)) : payload;
   }
 
   /** Whether its points would overwrite those that the same window has for other topics. */

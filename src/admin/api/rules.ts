@@ -89,6 +89,9 @@ const TRIAL = given(
     payloads: v.optional(
       v.pipe(v.array(TEXT, PAYLOADS), v.minLength(1, PAYLOADS), v.maxLength(MOST_MESSAGES, PAYLOADS)),
     ),
+    payloads_base64: v.optional(
+      v.pipe(v.array(BASE64, PAYLOADS), v.minLength(1, PAYLOADS), v.maxLength(MOST_MESSAGES, PAYLOADS)),
+    ),
     retain: v.optional(v.fallback(FLAG, false), false),
     clientid: v.optional(v.fallback(TEXT, ''), ''),
     username: v.optional(v.fallback(v.nullable(TEXT), null), null),
@@ -253,9 +256,8 @@ export const RULE_ROUTES = [
         return { data: watched.results.map(({ sample, result }) => liveRow(sample, result)) };
       }
       if (topic === undefined) return fail('missing', 'topic', '/topic');
-      const [payload, ...further] = body.payloads?.map((text) => Buffer.from(text)) ?? [
-        body.payload_base64 ?? Buffer.from(body.payload),
-      ];
+      const several = body.payloads_base64 ?? body.payloads?.map((text) => Buffer.from(text));
+      const [payload, ...further] = several ?? [body.payload_base64 ?? Buffer.from(body.payload)];
       const tried = await rules.test({ rule, sample: { topic, payload, further, qos, retain, clientId, username } });
       return tried.ok ? { data: triedFields(tried.result) } : refuse(tried.problems, '/rule');
     },

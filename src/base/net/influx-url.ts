@@ -18,3 +18,11 @@ export function parseInfluxUrl(text: string): URL | string {
     return 'the gateway sends nanoseconds; remove precision';
   return url;
 }
+
+/** Version 3's own endpoint would guess the unit of a time by its size. All others read nanoseconds by default. */
+export function withPrecision(text: string): string {
+  const url = new URL(text);
+  if (!/\/write_lp\/?$/.test(url.pathname)) return text;
+  url.searchParams.set('precision', 'nanosecond');
+  return url.href;
+}

@@ -7,8 +7,8 @@ const [BEGIN_ARRAY, END_ARRAY, BEGIN_OBJECT, END_OBJECT] = [0x5b, 0x5d, 0x7b, 0x
 const NUMBER = /-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?(?:[eE][+-]?[0-9]+)?/y;
 const LONG_INTEGER = /-?[1-9][0-9]{15,19}(?![0-9.eE])/y;
 const LITERALS = Object.entries({ true: true, false: false, null: null });
-/** Python writes these for floats that JSON has no form for. */
-const LAX_LITERALS = [...LITERALS, ...Object.entries({ NaN: null, Infinity: null, '-Infinity': null })];
+/** Python, C and Go write these for floats that JSON has no form for. "(ind)" is from Microsoft's C library. */
+const NON_NUMBER = /[-+]?(?:NaN|nan(?:\(ind\))?|Infinity|[Ii]nf)/y;
 const MOST = 2n ** 64n;
 const LEAST = -(2n ** 63n);
 const MOST_SAFE = BigInt(Number.MAX_SAFE_INTEGER);
@@ -25,15 +25,15 @@ type Container = unknown[] | Record<string, unknown>;
 /**
  * Accepts what JSON.parse accepts, and throws for the rest.
  * @param exact whether an integer beyond 2^53 becomes a bigint if it fits in 64 bits
- * @param isLax NaN and the infinities are accepted too, as null
+ * @param nonNumber if given, NaN and the infinities are accepted too, as this value
  */
-export function readJson(text: string, exact: boolean, isLax = false): unknown {
-  return new Reader(text, exact, isLax).document();
+export function readJson(text: string, exact: boolean, nonNumber?: string | null): unknown {
+  return new Reader(text, exact, nonNumber).document();
 }
 
 /** The position at which a text stops being JSON; -1 if it is JSON. */
 export function jsonErrorAt(text: string, isLax = false): number {
-  const reader = new Reader(text, false, isLax);
+  const reader = new Reader(text, false, isLax ? null : undefined);
   try {
     reader.document();
     return -1;
@@ -89,11 +89,11 @@ function closingQuote(text: string, start: number): number {
 class Reader {
   private readonly text: string;
   private readonly exact: boolean;
-  private readonly literals: typeof LITERALS;
+  private readonly nonNumber: string | null | undefined;
   at = 0;
 
-  constructor(text: string, exact: boolean, isLax: boolean) {
-    this.literals = isLax ? LAX_LITERALS : LITERALS;
+  constructor(text: string, exact: boolean, nonNumber?: string | null) {
+    this.nonNumber = nonNumber;
     this.text = text;
     this.exact = exact;
   }
@@ -171,8 +171,9 @@ class Reader {
     return text.slice(start, this.at);
   }
 
-  private literal(): boolean | null {
-    const [word, value] = this.literals.find(([one]) => this.text.startsWith(one, this.at)) ?? this.fail();
+  private literal(): boolean | string | null {
+    if (this.nonNumber !== undefined && this.token(NON_NUMBER) !== null) return this.nonNumber;
+    const [word, value] = LITERALS.find(([one]) => this.text.startsWith(one, this.at)) ?? this.fail();
     this.at += word.length;
     return value;
   }

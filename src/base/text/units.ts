@@ -20,3 +20,8 @@ export function formatDuration(ms: number): string {
     if (ms % length === 0) return `${ms / length}${unit}`;
   return `${ms}ms`;
 }
+
+/** The offset of a time zone, as in UTC+05:30. */
+export function offsetText(minutes: number): string {
+  return `UTC${minutes < 0 ? '-' : '+'}${new Date(Math.abs(minutes) * 60_000).toISOString().slice(11, 16)}`;
+}

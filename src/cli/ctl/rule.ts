@@ -5,6 +5,7 @@ import type { ItemOutcomeJson, LiveOutcomeJson, RuleStatusJson, SilentTopicJson 
 import { GatewayError } from '../../base/errors.ts';
 import { formatDuration } from '../../base/text/units.ts';
 import type { Qos } from '../../mqtt/packet.ts';
+import { bodyOf } from '../nng/body.ts';
 import { type Column, column, facts, table } from './table.ts';
 import {
   type Adder,
@@ -25,6 +26,7 @@ import {
 interface TestOptions {
   readonly topic?: string;
   readonly payload?: string[];
+  readonly hex?: true;
   readonly qos?: string;
   readonly live?: string;
   readonly count?: string;
@@ -78,7 +80,7 @@ const ITEM_COLUMNS: readonly Column<ItemOutcomeJson>[] = [
   column('KEY', 'key'),
   column('OUTCOME', 'outcome'),
   { title: 'TO', value: ({ table: name, topic }) => (name === undefined ? topic : `table:${name}`) },
-  { title: 'RESULT', value: ({ payload, reason }) => [payload, reason].filter((one) => one !== undefined) },
+  { title: 'RESULT', value: (item) => [payloadText(item), item.reason].filter((one) => one !== undefined) },
 ];
 
 async function list(work: Work): Promise<void> {
@@ -88,10 +90,16 @@ async function list(work: Work): Promise<void> {
   show(work, data, COLUMNS.toSpliced(-1, 0, ...used.flatMap(([, columns]) => columns)));
 }
 
-function trialText(trial: Partial<LiveOutcomeJson>): string {
-  const { payload_base64: _, from, items, after_ms: afterMs, without_last: withoutLast, ...rest } = trial;
+/** In hexadecimal if that is asked for, or if the payload is no text. */
+function payloadText({ payload, payload_base64: base64 }: LiveOutcomeJson['from'], isHex = false): string | undefined {
+  if (base64 === undefined || (payload !== undefined && !isHex)) return payload;
+  return Buffer.from(base64, 'base64').toString('hex');
+}
+
+function trialText(trial: Partial<LiveOutcomeJson>, isHex: boolean): string {
+  const { payload_base64: base64, from, items, after_ms: afterMs, without_last: withoutLast, ...rest } = trial;
   const { for_ms: forMs, every_ms: everyMs, ...fields } = rest;
-  const source = from === undefined ? [] : [['from', `${from.topic} ${from.payload ?? ''}`] as const];
+  const source = from === undefined ? [] : [['from', `${from.topic} ${payloadText(from, isHex) ?? ''}`] as const];
   if (items !== undefined) return (from === undefined ? '' : facts(source)) + table(ITEM_COLUMNS, items);
   const when = [
     afterMs && `after ${formatDuration(afterMs)} of silence`,
@@ -101,23 +109,27 @@ function trialText(trial: Partial<LiveOutcomeJson>): string {
   const { outcome, table: name, payload: row, reason } = fields;
   const shown = name === undefined ? fields : { outcome, table: name, row, ...(reason ? { null: reason } : {}) };
   const crashed = withoutLast === undefined ? [] : [['after a crash', withoutLast] as const];
-  return facts([...source, ...Object.entries(shown), ...when, ...crashed]);
+  const bytes = base64 === undefined || row !== undefined ? [] : [['hex', payloadText(trial)] as const];
+  return facts([...source, ...Object.entries(shown), ...bytes, ...when, ...crashed]);
 }
 
 /** Tests a rule given by name or as a document file. */
 async function test(work: Work, options: TestOptions, which: string): Promise<void> {
   const isFile = which === '-' || /[./\\]/.test(which);
   const rule = isFile ? await documentOf(which, work.io) : which;
-  const { topic, payload: payloads = [''], qos = '0', live, count = '10' } = options;
+  const { topic, payload: payloads = [''], hex = false, qos = '0', live, count = '10' } = options;
   if ((topic === undefined) === (live === undefined))
     throw new GatewayError('CLI-USAGE', 'either --topic (with --payload) or --live SECONDS is required');
+  const sample = hex
+    ? { payloads_base64: payloads.map((text) => bodyOf(text, true).toString('base64')) }
+    : { payloads };
   const body =
     live === undefined
-      ? { rule, topic, ...(payloads.length > 1 ? { payloads } : { payload: payloads[0] }), qos: Number(qos) as Qos }
+      ? { rule, topic, ...sample, qos: Number(qos) as Qos }
       : { rule, live: { seconds: Number(live), count: Number(count) } };
   const { data } = await work.call('POST /rules/test', { body });
   const results: readonly Partial<LiveOutcomeJson>[] = 'outcome' in data ? [data] : data;
-  const told = results.map(trialText);
+  const told = results.map((one) => trialText(one, hex));
   say(work, data, told.length === 0 ? 'no message arrived\n' : told.join('\n'));
 }
 
@@ -168,6 +180,7 @@ export function addRuleCommands(ctl: Command, add: Adder): void {
       'payload of the sample; repeat it for several, as for a window',
       (text, texts: string[] = []) => [...texts, text],
     )
+    .option('--hex', 'payloads are written, and live ones shown, in hexadecimal digits')
     .option('--qos <qos>', 'QoS of the sample')
     .option('--live <seconds>', 'test it on live messages for this many seconds')
     .option('--count <n>', 'maximum number of messages (default: 10)');

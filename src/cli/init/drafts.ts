@@ -193,11 +193,9 @@ rules.minutes {
   set    = { time = "start", value = "round(count / 6.0, 2)" }
   to     = "shift/{1}/minutes_{key}"
 }
-# The parts that were made, also if the counter is reset.
+# The parts that were made. It reads the counter itself, since samples would miss the last parts before a reset.
 rules.parts {
-  from   = ["now/+"]
-  where  = "has(payload.parts)"
-  value  = "payload.parts"
+  from   = ["line/+/parts"]
   window = ["06:00", "14:00", "22:00"]
   set    = { time = "start", value = "increase" }
   to     = "shift/{1}/parts"
@@ -212,10 +210,10 @@ rules.temp {
   to     = "shift/{1}/temp"
 }
 
-# One alarm when a machine has run hot for a minute, and one when that ends.
+# One alarm when a machine has run hot for a minute, and one when that ends. Without a temperature, nothing changes.
 rules.hot {
   from  = ["now/+"]
-  where = "payload.state == 'run' && payload.temp > 80"
+  where = "payload.?state.orValue('') == 'run' && (has(payload.temp) ? double(payload.temp) > 80 : active)"
   for   = 1m
   to    = "alarm/{1}"
 }

@@ -6,14 +6,17 @@ import { isLoopback } from '../../base/net/networks.ts';
 import { targetsOf } from '../../base/receivers.ts';
 import { MOST_VALUES } from '../../base/text/json.ts';
 import { PHRASES } from '../../base/text/phrases.ts';
+import { hasWildcard, levels } from '../../mqtt/topic.ts';
 import { checkEffects } from '../effects.ts';
 import type { RuleConfig, Shifts } from '../rules.ts';
 import { effective } from '../schema/effective.ts';
 import type { ValueOf } from '../schema/key.ts';
+import type { NNG_REQ, WORK } from '../schema/nng.ts';
 import { type CheckedRules, DAY_MS, REPUB, REPUB_SERVER, RULE } from '../schema/rules.ts';
 import type { CheckedRoot } from '../schema/schema.ts';
 import type { Sink } from '../sink.ts';
 import { readSql } from '../text/rule-sql.ts';
+import { filtersMeet } from '../values.ts';
 import { checkRowRule, mergesItems } from './tables.ts';
 
 const MIN_WINDOW_MS = 1000;
@@ -31,7 +34,33 @@ export function buildRules(root: CheckedRoot, isOwn: OwnAddressTest, sink: Sink)
   for (const rule of rules)
     for (const [key, message] of looseEnds(rule, has, root.webhook !== null))
       sink.warn(rule.source, `rules.${rule.name}.${key}`, message);
+  for (const bridge of root.bridges.nng.req.values()) checkOrder(bridge, rules, sink);
   return rules;
+}
+
+/** A window closes with the first reading for a later one, and a counter that steps back looks like a reset. */
+function checkOrder(bridge: ValueOf<typeof NNG_REQ>, rules: readonly RuleConfig[], sink: Sink): void {
+  if (!bridge.enable || bridge.order === 'topic' || bridge.affinity === 'topic' || sink.written(bridge, 'order'))
+    return;
+  const results = bridge.work.filter((one) => one.result_topic !== '').map(resultFilter);
+  const reads = (filter: string): boolean =>
+    !filter.startsWith('nng:') && results.some((one) => filtersMeet(one, filter));
+  const rule = rules.find(({ enable, windowMs, from }) => enable && windowMs > 0 && from.some(reads));
+  if (rule === undefined) return;
+  const advice = 'write order = topic, or order = none if there is only one worker';
+  sink.doubt(
+    bridge,
+    'order',
+    `several workers reorder their results, which spoils the windows of rules.${rule.name}; ${advice}`,
+  );
+}
+
+/** A filter for the topics of a worker's results. */
+function resultFilter({ local_topic: filter, result_topic: result }: ValueOf<typeof WORK>): string {
+  const wildcards = levels(filter).filter(hasWildcard);
+  const filled = result.replaceAll('{topic}', filter).replace(/\{(\d+)\}/g, (_, n) => wildcards[Number(n) - 1] ?? '+');
+  const all = levels(filled).map((level) => (level.includes('#') ? '#' : /[+{]/.test(level) ? '+' : level));
+  return all.slice(0, all.indexOf('#') + 1 || undefined).join('/');
 }
 
 type NngType = 'pub' | 'sub' | 'push' | 'pull' | 'pair';

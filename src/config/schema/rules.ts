@@ -13,7 +13,7 @@ import type { Key, ValueOf } from './key.ts';
 import { decimal, digit, duration, flag, int, text, word } from './keys.ts';
 import { OWN_LANGUAGE } from './notation.ts';
 import { MAX_KEEP_MS } from './record.ts';
-import { ALWAYS, anyOf, type Condition, hasFields, isSet, isUnset, never } from './when.ts';
+import { ALWAYS, anyOf, type Condition, hasFields, isOn, isSet, isUnset, type KeyScope, never } from './when.ts';
 
 export const DAY_MS = 86_400_000;
 export const REPUB_SERVER = 'mqtt-tcp://localhost:1883';
@@ -75,6 +75,26 @@ function checkTo(topic: string): string | null {
   return checkTopicName(topic.replace(/\{(?:topic|[1-9][0-9]{0,2}|(?:json|item):[^{}]+)\}/g, 'x'));
 }
 
+/** Met with `window` or `every`, and otherwise if none of the other keys shapes the result. */
+function withoutOthers(unmet: string, keys: readonly string[], advice?: string): Condition {
+  const areUnset = (scope: KeyScope): boolean => !keys.some((key) => isOn(scope.value(key)));
+  return { ...anyOf(unmet, [isSet('window', 'every'), { unmet, holds: areUnset }]), advice };
+}
+
+const VALUE_IS_USED: readonly Condition[] = [
+  withoutOthers(
+    'with for',
+    ['for'],
+    'the all-clear would get that value too. Send it from a second rule, as in ' +
+      `rules.command { from = ["alarm/+"], where = "payload.active", value = "'OFF'", to = "cmnd/{1}/POWER" }`,
+  ),
+  withoutOthers('with silent_for, set or to_table, unless the rule has window or every', [
+    'silent_for',
+    'set',
+    'to_table',
+  ]),
+];
+
 export const RULE = block(
   {
     enable: flag({ default: true, text: 'Whether the rule is active.', when: ALWAYS }),
@@ -123,11 +143,11 @@ export const RULE = block(
     value: text({
       default: '',
       text:
-        'CEL expression for the number that a window sums up, or the value that every holds. ' +
-        'Empty = the item, or the payload.',
+        'CEL expression for the number that a window sums up, the value that every holds, ' +
+        'or else the whole result, in which text has no quotes. Empty = the item, or the payload.',
       example: 'payload.temp',
       notation: OWN_LANGUAGE,
-      when: isSet('window', 'every'),
+      when: VALUE_IS_USED,
     }),
     time: text({
       default: '',
@@ -149,8 +169,8 @@ export const RULE = block(
     where: text({
       default: '',
       text:
-        'CEL condition over topic, payload, rawPayload, qos, retain, clientId, username, properties and now. ' +
-        'Only messages for which it is true are processed. Empty = all.',
+        'CEL condition over topic, payload, rawPayload, qos, retain, clientId, username, properties and now, ' +
+        'and with for also active. Only messages for which it is true are processed. Empty = all.',
       example: 'payload.temp > 20',
       notation: OWN_LANGUAGE,
       when: ALWAYS,

@@ -7,6 +7,7 @@ import type { Problem } from '../../config/problem.ts';
 import { parseBook } from '../../formats/accounts-file.ts';
 import { deviceSockets } from '../../outbound/device.ts';
 import { bridgeRights } from '../bridge-rights.ts';
+import { hasLocalWindows, zoneProblem } from '../optional/time-zone.ts';
 import { authOptions } from '../options.ts';
 import { keptPath, readIfThere } from './kept.ts';
 import { missingPackages } from './packages.ts';
@@ -17,7 +18,14 @@ const MAX_NAMED = 50;
 export async function installationWarnings(loaded: Loaded, cwd: string): Promise<Problem[]> {
   const { config } = loaded;
   const found = [unboundInterfaces(config), bridgeRights(config), accountsWithoutRole(loaded, cwd)];
-  return [...missingPackages(config), ...(await Promise.all(found)).flat()];
+  return [...missingPackages(config), ...wrongZone(config), ...(await Promise.all(found)).flat()];
+}
+
+/** Any rule may read a time without a zone, which counts as local. */
+function wrongZone({ rules }: Config): Problem[] {
+  const rule = rules.find(hasLocalWindows) ?? rules.at(0);
+  const message = rule === undefined ? null : zoneProblem();
+  return rule === undefined || message === null ? [] : [{ at: rule.source, key: 'time zone', message }];
 }
 
 /** Beside an ACL, the default access grants an account nothing more (auth/accounts/judge.ts). */

@@ -27,10 +27,11 @@ import { ConfigError, formatProblem, type Problem } from '../../config/problem.t
 import type { RuleConfig } from '../../config/rules.ts';
 import { isTree, type Tree } from '../../config/tree.ts';
 import { UNSENT_TABLE } from '../../mqtt/client-id.ts';
-import type { Common, Part, Prepared, Transition } from '../lifecycle.ts';
+import type { Common, Degradation, Part, Prepared, Transition } from '../lifecycle.ts';
 import { type Edit, type EditedBlock, type Editor, withNamed } from '../manage/edits.ts';
 import { planRemoval, planRule } from '../manage/kept-block.ts';
 import { RetainedFetches } from './retained-fetches.ts';
+import { hasLocalWindows, ownZone, ZoneProblemCache } from './time-zone.ts';
 
 export interface RuleWiringParts extends Common {
   readonly broker: () => Engine;
@@ -86,6 +87,8 @@ export class RulesControl implements RuleControl, Part {
   readonly fetches: RetainedFetches;
   private readonly parts: RuleWiringParts;
   private engine: Rules | null = null;
+  /** null while no rule has shifts or days. */
+  private zone: ZoneProblemCache | null = null;
 
   constructor(parts: RuleWiringParts) {
     this.parts = parts;
@@ -109,6 +112,7 @@ export class RulesControl implements RuleControl, Part {
         // A reload reports the warnings of its effects, but a start does not.
         if (before === null)
           for (const one of warnings) this.parts.log('warn', 'CFG-WARNING', { at: formatProblem(one) });
+        this.watchZone(rules.some(hasLocalWindows));
         const broker = this.parts.broker();
         const heirs = passOnTopics(broker.tables, watching);
         engine?.apply(rules.map(optionsOf));
@@ -118,6 +122,11 @@ export class RulesControl implements RuleControl, Part {
         broker.onNoRoom(watching.length === 0 ? null : (publication) => this.engine?.noRoomFor(publication));
       },
     };
+  }
+
+  faults(): Degradation[] {
+    const problem = this.zone?.get() ?? null;
+    return problem === null ? [] : [{ part: 'rules', problem }];
   }
 
   /** Call at a start, once the bridges take messages. */
@@ -210,6 +219,16 @@ export class RulesControl implements RuleControl, Part {
     const problems = engine.check([read.options]);
     if (problems.length > 0) return wrong(problems);
     return { ok: true, results: await engine.watch(read.options, ms, most) };
+  }
+
+  private watchZone(isNeeded: boolean): void {
+    const { log } = this.parts;
+    if (!isNeeded) this.zone = null;
+    else if (this.zone === null) {
+      log('info', 'RULE-LOCAL', { zone: ownZone() });
+      this.zone = new ZoneProblemCache((problem) => log('warn', 'RULE-TZ', { problem }));
+      this.zone.get();
+    }
   }
 
   private readTrial(

@@ -206,7 +206,7 @@ describe('a payload', () => {
 
   test.each([FLAT, { ...FLAT, where: 'key == "a"' }, {}])('of broken JSON is an error in %j', async (rule) => {
     const rig = await rigWith(rule);
-    for (const payload of ['{"a":1,"x":nan}', '[1,2', '{"a":NaN,}']) rig.publish('in/a', payload);
+    for (const payload of ['{"a":1,"x":nah}', '[1,2', '{"a":NaN,}']) rig.publish('in/a', payload);
     expect(rig.status()).toMatchObject({ lastError: { text: 'the payload is not JSON at character 10' } });
     expect(rig.status()?.dropped).toEqual({ error: 3 });
   });

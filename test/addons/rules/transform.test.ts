@@ -230,25 +230,28 @@ describe('payloads that are nearly JSON', () => {
     [{ set: { v: 'payload.a' } }, '{"a":1}\0', '{"v":1}'],
     [{ each: 'payload', payload: 'json' }, ' [7]\n\0\0', '7'],
     [{ where: 'payload.a == 1' }, '{"a":1}\0', '{"a":1}\0'],
-    [{ set: { v: 'payload' } }, '21\0', '{"v":"21\\u0000"}'],
-    [{ set: { v: 'size(payload)' }, payload: 'text' }, '{}\0', '{"v":3}'],
-  ] as const)('%j reads a closing NUL only after an object or a list', (rule, payload, expected) => {
+    [{ set: { v: 'payload' } }, '21\0', '{"v":21}'],
+    [{ set: { v: 'size(payload)' }, payload: 'text' }, '{}\0', '{"v":2}'],
+    [{ set: { v: 'size(payload)' }, payload: 'bytes' }, '{}\0', '{"v":3}'],
+    [{ set: { v: 'size(rawPayload)' } }, '{}\0', '{"v":3}'],
+  ] as const)('%j reads text without its closing NUL', (rule, payload, expected) => {
     expect(resultOf(rule, payload)).toBe(expected);
   });
 
-  const NAN = '{"battery":60,"heat":nan}';
+  const BROKEN = '{"battery":60,"heat":ovf}';
+  const LIST = '[60,ovf]';
 
   test.each([
-    [{ set: { v: 'payload.battery' } }, NAN, 'set.v: the payload is not JSON at character 22'],
-    [{ where: 'payload.battery > 1' }, '{"battery":60', 'where: the payload is not JSON since it ends too early'],
-    [{ where: 'has(payload.battery)' }, NAN, 'where is false; the payload is not JSON at character 22'],
+    [{ set: { v: 'payload.battery' } }, BROKEN, 'the payload is not JSON at character 22'],
+    [{ where: 'payload.battery > 1' }, '{"battery":60', 'the payload is not JSON since it ends too early'],
+    [{ where: 'has(payload.battery)' }, LIST, 'where is false; the payload is not JSON at character 5'],
     [{ changed: 'payload.battery' }, 'Online', 'changed: the payload is not JSON at character 1'],
-    [{ each: 'payload' }, NAN, expect.stringMatching(/not a string; the payload is not JSON at character 22$/)],
+    [{ each: 'payload' }, LIST, expect.stringMatching(/not a string; the payload is not JSON at character 5$/)],
     [{ set: { v: 'payload.a' } }, Buffer.from('{"a":"\xb0"}', 'latin1'), expect.stringContaining('not UTF-8')],
     [{ set: { v: 'payload.a' } }, '{"b":1}', 'set.v: No such key: a'],
     [{ set: { v: "{'ON':1}[payload]" } }, 'TOGGLE', 'set.v: No such key: TOGGLE'],
     [{ set: { v: 'payload["a-1"]' } }, 'on', 'set.v: the payload is not JSON at character 1'],
-    [{ each: 'payload.?a.orValue({})' }, NAN, 'each gives no item; the payload is not JSON at character 22'],
+    [{ each: 'payload.?a.orValue({})' }, LIST, 'each gives no item; the payload is not JSON at character 5'],
     [{ where: 'payload == "on"' }, 'off', 'where is false'],
   ])('%j names the cause', (rule, payload, expected) => {
     expect(resultOf(rule, payload)).toEqual(expected);

@@ -9,6 +9,7 @@ import { freePort } from '../../harness/port.ts';
 import { Random } from '../../harness/random.ts';
 import { rounds } from '../../harness/rounds.ts';
 import { until } from '../../harness/wait.ts';
+import { AWKWARD, BROKEN, GONE, READING } from '../rules/awkward.ts';
 import { numbers, readings, type TableBench, tableBench, tableConf } from './bench.ts';
 import { examine } from './contract.ts';
 import { InfluxStandIn, TOKEN } from './influx-stand-in.ts';
@@ -39,6 +40,17 @@ async function send(table: string, rows: readonly object[]): Promise<void> {
   await bench.drained(table);
 }
 
+function awkwardConf(url: string): string {
+  const isText = `type(${READING}) == string`;
+  const set = `d = "topic.split('/')[1]", s = "${isText} ? ${READING} : null", n = "${isText} ? null : ${READING}"`;
+  return tableConf('awkward', `url = "${url}", tags = [d]`, set).replace('"awkward"', '"awkward/+"');
+}
+
+async function sendAwkward(): Promise<void> {
+  await Promise.all(AWKWARD.map(([payload], i) => bench.send(`awkward/${i}`, [payload])));
+  await bench.drained('awkward');
+}
+
 describe.skipIf(!hasInflux)('a table (needs influxd)', () => {
   let influx: TestInflux;
   beforeAll(async () => {
@@ -61,7 +73,7 @@ describe.skipIf(!hasInflux)('a table (needs influxd)', () => {
     await send('spread', [{ n: 1, E: { P: 1.5, on: true }, E_P: '8', none: null, ...awkward }]);
     expect(await pointsOf('spread')).toEqual([
       {
-        ...{ id: 'd', n: 2, E_P: 1.5, E_on: true, E_P_field: 8, Time_field: 'noon', time_field2: 1, time_field: 2 },
+        ...{ id: 'd', n: 2, E_P: 1.5, E_on: true, E_P_field: '8', Time_field: 'noon', time_field2: 1, time_field: 2 },
         ...{ id_field: 3, field_field: 4, field: 5, a___: 6, 'x y,z=': 7 },
       },
     ]);
@@ -187,7 +199,9 @@ describe.skipIf(!hasInflux)('a table (needs influxd)', () => {
   it.each<[string, unknown[], object[]]>([
     ['erring', ['error', 5, 6], [{ v: 'error' }, { v_number: 5 }, { v_number: 6 }]],
     ['versions', ['1.9.3', '1.10', '007'], [{ v: '1.9.3' }, { v: '1.10' }, { v: '007' }]],
-    ['quoted', ['4', 5, '5.0', 'unknown', 'off'], [{ v: 4 }, { v: 5 }, { v: 5 }, { v_text: 'off' }]],
+    ['quoted', [4, 5, '5.0', 'unknown', 'off'], [{ v: 4 }, { v: 5 }, { v: 5 }, { v_text: 'off' }]],
+    ['colours', ['004400', '45E100', '1.10'], [{ v: '004400' }, { v: '45E100' }, { v: '1.10' }]],
+    ['stray', ['1.9', 2, '1.10'], [{ v: '1.9' }, { v_number: 2 }, { v: '1.10' }]],
     ['modes', ['none', 'boost', 'none', ''], [{ v: 'boost' }, { v: 'none' }, { v: '' }]],
   ])('writes the values of %s: %j', async (table, values, points) => {
     await use(table, 'v = "payload.v"');
@@ -205,8 +219,118 @@ describe.skipIf(!hasInflux)('a table (needs influxd)', () => {
       { s: '1.20', v: 'x' },
     ]);
     expect(await fieldsOf('declared')).toEqual([
-      { s: '1.10', v: 1, v_text: 1.1 },
-      { s: '1.20', v_text: 1.2, v_text_text: 'x' },
+      { s: '1.10', v: 1, v_text: '1.10' },
+      { s: '1.20', v_text: '1.20', v_text_text: 'x' },
+    ]);
+  });
+
+  it('finds the same value in an awkward payload as every kind of rule', async () => {
+    await bench.use(awkwardConf(influx.url));
+    await sendAwkward();
+    const points = await influx.query('SELECT * FROM awkward');
+    const found = AWKWARD.map((_, i) => points.find(({ d }) => d === String(i))).map((one) => one?.n ?? one?.s);
+    expect(found).toEqual(AWKWARD.map(([, value]) => (value === GONE || value === BROKEN ? undefined : value)));
+    expect(await bench.reasons('awkward')).toHaveLength(AWKWARD.filter(([, value]) => value === BROKEN).length);
+  });
+
+  it('names once each field that a number in quotes has made one of text', async () => {
+    await use('quoting', 'a = "payload.v", b = "double(payload.v)", c = "string(payload.v)", d = "payload.w"');
+    for (const v of ['1.5', '2']) await send('quoting', [{ v, w: 'on' }]);
+    expect(bench.logged('TAB-QUOTED', 'quoting').map(({ fields }) => fields?.column)).toEqual(['a']);
+  });
+
+  it.each(['payload.v', 'double(payload.v)'])('gives numbers their field back in the next shard: %s', async (v) => {
+    const table = `back${v.length}`;
+    const t = 1_700_000_000;
+    await use(table, 'v = "payload.v", time = "payload.t"');
+    await send(table, [{ v: 'error', t }]);
+    await use(table, `v = "${v}", time = "payload.t"`);
+    await send(table, [{ v: 1, t: t + 1 }]);
+    await send(table, [{ v: 2, t: t + 2e6 }]);
+    await send(table, [{ v: '3', t: t + 2e6 + 1 }]);
+    expect(await fieldsOf(`${table} WHERE time < ${t + 9}s`)).toEqual([{ v: 'error' }, { v_number: 1 }]);
+    expect(await fieldsOf(`${table} WHERE time > ${t + 9}s`)).toEqual([{ v: 2 }, { v: 3 }]);
+  });
+
+  it('gives numbers their field back when the measurement is dropped', async () => {
+    await use('dropped', 'v = "payload.v"');
+    for (const v of ['error', 1]) await send('dropped', [{ v }]);
+    await influx.query('DROP MEASUREMENT dropped');
+    await send('dropped', [{ v: 2 }]);
+    expect(await fieldsOf('dropped')).toEqual([{ v: 2 }]);
+  });
+
+  it.each([
+    [1, 2],
+    [100, 5],
+  ])('needs for %d lasting conflicts %d requests a batch', async (count, wanted) => {
+    const table = `lasting${count}`;
+    const requests = async (): Promise<number> => Number((await influx.query("SHOW STATS FOR 'httpd'"))[0].writeReq);
+    const all = (value: unknown): object => Object.fromEntries(numbers(0, count).map((n) => [`f${n}`, value]));
+    await use(table, '"*" = payload');
+    await send(table, [all('error')]);
+    const before = await requests();
+    await send(table, [all(1)]);
+    expect((await requests()) - before).toBe(wanted);
+    expect(Object.keys((await fieldsOf(table))[1])).toEqual(Array(count).fill(expect.stringMatching(/_number$/)));
+  });
+
+  it('without set, keeps a long list whole, and gives a measurement at most 400 fields', async () => {
+    await bench.use(`tables.unasked { url = "${influx.url}", tags = [], commit_interval = 5ms }
+      rules.unasked { from = unasked, to_table = unasked }`);
+    const wide = (value: unknown): object => Object.fromEntries(numbers(0, 600).map((n) => [`f${n}`, value]));
+    await send('unasked', [{ wave: numbers(0, 12_000), a: numbers(0, 16), b: numbers(0, 17) }, { heat: 1 }]);
+    await send('unasked', [wide(1), wide('error'), { heat: 2, late: 3 }]);
+    const points = await influx.query('SELECT * FROM unasked');
+    expect(points).toMatchObject([
+      { wave: JSON.stringify(numbers(0, 12_000)), a_15: 15, b: JSON.stringify(numbers(0, 17)) },
+      { heat: 1 },
+      { f0: 1, other_fields: expect.stringMatching(/"f599":1}$/) },
+      { other_fields: JSON.stringify(wide('error')) },
+      { heat: 2, other_fields: '{"late":3}' },
+    ]);
+    expect(await influx.query('SHOW FIELD KEYS FROM unasked')).toHaveLength(400);
+  });
+
+  const TIMED = 'time = "payload.t"';
+  const KEYS = ['a', 'b', 'c'];
+  it.each<[string, string, string, object[]]>([
+    ['same', '[]', `set { ${TIMED}, v = item }`, KEYS.map((key, v) => ({ key, v }))],
+    [
+      'chosen',
+      '[]',
+      `where = "item > 0", set { ${TIMED}, v = item }`,
+      [
+        { key: 'b', v: 1 },
+        { key: 'c', v: 2 },
+      ],
+    ],
+    ['mapped', '[]', `set { ${TIMED}, "*" = "{'v': item}" }`, KEYS.map((key, v) => ({ key, v }))],
+    ['beside', '[]', `set { ${TIMED}, key = key }`, KEYS.map((key) => ({ key, key_tag: key }))],
+    ['tagged', '[name]', `set { ${TIMED}, name = key, v = item }`, KEYS.map((name, v) => ({ name, v }))],
+    ['apart', '[]', `set { ${TIMED}, "*" = "{key: item}" }`, [{ a: 0, b: 1, c: 2 }]],
+    ['picked', '[]', `set { ${TIMED}, x = "key == 'b' ? item : null", s = topic }`, [{ x: 1, s: 'picked' }]],
+    ['single', '[]', `where = "key == 'b'", set { ${TIMED}, v = item }`, [{ v: 1 }]],
+    ['stepped', '[]', 'set { time = "payload.t + item", v = item }', KEYS.map((_, v) => ({ v }))],
+    ['arrived', '[]', 'set { time = "payload.?none.orValue(now)", v = item }', KEYS.map((_, v) => ({ v }))],
+  ])('tags the items of each only if they would overwrite each other: %s', async (table, tags, keys, points) => {
+    await bench.use(`tables.${table} { url = "${influx.url}", tags = ${tags}, commit_interval = 5ms }
+      rules.items { from = ${table}, each = "payload.v", to_table = ${table}, ${keys} }`);
+    await send(table, [{ t: 1_700_000_000, v: { a: 0, b: 1, c: 2 } }]);
+    expect(await fieldsOf(table)).toEqual(points);
+  });
+
+  it('keeps an item in its series when it comes alone', async () => {
+    await bench.use(`${tableConf('lone', `url = "${influx.url}", tags = []`, `${TIMED}, v = item`)}
+      rules.lone.each = "payload.v"`);
+    await send('lone', [
+      { t: 1_700_000_000, v: { a: 1 } },
+      { t: 1_700_000_001, v: { a: 2, b: 3 } },
+    ]);
+    expect(await fieldsOf('lone')).toEqual([
+      { key: 'a', v: 1 },
+      { key: 'a', v: 2 },
+      { key: 'b', v: 3 },
     ]);
   });
 
@@ -359,6 +483,23 @@ describe.skipIf(!hasInflux)('a table (needs influxd)', () => {
 });
 
 describe.skipIf(!hasVictoria)('a table (needs victoria-metrics)', () => {
+  it('finds the same numbers in awkward payloads, and gets numbers in a field that began with text', async () => {
+    const victoria = await TestVictoria.start();
+    onTestFinished(() => victoria.stop());
+    const url = `${victoria.origin}/write?db=plant`;
+    await bench.use(awkwardConf(url) + tableConf('typeless', `url = "${url}", tags = []`, 'v = "payload.v"'));
+    await sendAwkward();
+    await send('typeless', [{ v: 'error' }, { v: 5 }]);
+    await send('typeless', [{ v: 6 }]);
+    const series = async (name: string): Promise<string[]> =>
+      (await victoria.allSeries())
+        .flatMap(({ metric, values }) => (metric.__name__ === name ? values.map((v) => `${metric.d} ${v}`) : []))
+        .sort();
+    const wanted = AWKWARD.flatMap(([, value], i) => (typeof value === 'number' ? `${i} ${value}` : []));
+    await expect.poll(() => series('awkward_n'), { timeout: 30_000 }).toEqual(wanted.sort());
+    await expect.poll(() => series('typeless_v'), { timeout: 30_000 }).toEqual([0, 5, 6].map((v) => `undefined ${v}`));
+  });
+
   it('gets every sample through an outage, under its own name and tag', async () => {
     const victoria = await TestVictoria.start();
     onTestFinished(() => victoria.stop());

@@ -15,7 +15,7 @@ type StandInAnswer = readonly [status: number, words?: string, headers?: Record<
 export class InfluxStandIn {
   /** By series and time. */
   readonly points = new Map<string, string>();
-  readonly requests: { readonly atMs: number; readonly lines: readonly string[] }[] = [];
+  readonly requests: { readonly atMs: number; readonly url?: string; readonly lines: readonly string[] }[] = [];
   /** In place of the right answer. lost: the points are written, and the connection is cut. */
   fault: (() => StandInAnswer | 'lost' | null) | null = null;
   maxBytes = 10 * 1024 * 1024;
@@ -55,7 +55,7 @@ export class InfluxStandIn {
   private async serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const body = await text(request).catch(() => '');
     const lines = body.split('\n').filter((line) => line !== '');
-    this.requests.push({ atMs: performance.now(), lines });
+    this.requests.push({ atMs: performance.now(), url: request.url, lines });
     const fault = this.fault?.() ?? null;
     const [status, words, headers] =
       fault !== null && fault !== 'lost' ? fault : this.write(request, body.length, lines);
@@ -68,7 +68,7 @@ export class InfluxStandIn {
 
   private write({ headers, url = '' }: IncomingMessage, bytes: number, lines: readonly string[]): StandInAnswer {
     if (headers.authorization !== `Token ${TOKEN}`) return [401, 'unauthorized access'];
-    if (!url.endsWith('=plant')) return [404, 'bucket not found'];
+    if (!/=plant(?:&|$)/.test(url)) return [404, 'bucket not found'];
     if (bytes > this.maxBytes) return [413, 'request too large'];
     if (lines.length === 0) return this.version === 2 ? [204] : [400, 'incoming write was empty'];
     if (this.version === 2 && lines.some((line) => line.includes('broken='))) return [400, 'unable to parse a line'];

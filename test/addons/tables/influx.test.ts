@@ -135,6 +135,27 @@ it('puts the tag beside `topic` if version 3 has that as a field', async () => {
   );
 });
 
+it.each([
+  [2, '/api/v2/write?org=o&bucket=plant'],
+  [3, '/api/v3/write_lp?db=plant&precision=nanosecond'],
+] as const)('writes to version %d at %s', async (version, url) => {
+  const { server, table, send } = await standIn(version, undefined, 'n = "payload.n", time = "payload.n"');
+  await send([{ n: 3600 }]);
+  await bench.drained(table);
+  expect(server.requests.at(-1)).toMatchObject({ url, lines: [`${table} n=3600 3600000000000`] });
+});
+
+it('puts a number beside its field if a server refuses it there without naming the field', async () => {
+  const { server, table, send } = await standIn(2);
+  server.fault = () => (server.requests.at(-1)?.lines.some((line) => /,v=\d/.test(line)) ? [400, 'cast error'] : null);
+  await send([
+    { n: 1, v: 'error' },
+    { n: 2, v: 5 },
+  ]);
+  await bench.drained(table);
+  expect([[...server.points.values()], await bench.reasons(table)]).toEqual([['n=1,v="error"', 'n=2,v_number=5'], []]);
+});
+
 it('obeys Retry-After', async () => {
   const { server, table } = await standIn(2);
   server.fault = () => (server.requests.length === 2 ? [429, 'slow down', { 'retry-after': '1' }] : null);

@@ -2,8 +2,10 @@
 import { expect, it } from 'vitest';
 import { Random } from '../../harness/random.ts';
 import { until } from '../../harness/wait.ts';
+import { AWKWARD, BROKEN, earlierOf, LAST_VALUES, READING } from '../rules/awkward.ts';
 import { numbers, tableConf } from './bench.ts';
 import { examine, type TableRig } from './contract.ts';
+import { textsOf } from './databases.ts';
 
 const SET = 'd = "payload.d", a = "payload.a", b = "payload.b", time = "payload.t"';
 const PAST_MS = Date.UTC(2024, 0, 1);
@@ -100,6 +102,74 @@ export function keyContract(rig: TableRig, isServer = true): void {
     expect(await rowsOf('cleared', 'd, a, b, c, e')).toEqual(wanted);
   });
 
+  it('finds the same value in an awkward payload as every kind of rule', async () => {
+    const { bench } = rig;
+    const d = `d = "topic.split('/')[1]"`;
+    await bench.use(`tables.awkward { ${rig.db.keys()}, key = d, commit_interval = 5ms }
+      rules.s { from = "string/+", to_table = awkward, set { ${d}, s = "${READING}" } }
+      rules.n { from = "other/+", to_table = awkward, set { ${d}, n = "${READING}", twice = "double(${READING}) * 2" } }`);
+    await Promise.all(
+      AWKWARD.map(([payload, value], i) =>
+        bench.send(`${typeof value === 'string' ? 'string' : 'other'}/${i}`, [earlierOf(value), payload]),
+      ),
+    );
+    await bench.drained('awkward');
+    const wanted = LAST_VALUES.map((value, i) =>
+      typeof value === 'number' ? [i, null, value, 2 * value] : [i, value, null, null],
+    );
+    expect(await rowsOf('awkward', 'd, s, n, twice')).toEqual(textsOf(wanted).sort());
+    expect(await bench.reasons('awkward')).toEqual(
+      AWKWARD.flatMap(([, value]) => (value === BROKEN ? expect.stringContaining('is not JSON') : [])),
+    );
+  });
+
+  it('clears a column on NaN in an item and in bytes too, but not on a null beside it', async () => {
+    const { bench } = rig;
+    const table = tableConf('floats', `${rig.db.keys()}, key = d`, 'd = key, a = "item.a", b = "round(item.b, 1)"');
+    await bench.use(`${table} rules.floats.each = payload
+      rules.frames { from = frames, payload = bytes, to_table = floats, set { d = "'f'", a = "unpack(payload, 0, 'f32be')" } }`);
+    await bench.send('floats', ['{"x":{"a":1,"b":2},"y":{"a":3,"b":4}}', '{"x":{"a":NaN,"b":null},"y":{"b":inf}}']);
+    await bench.send('frames', [Buffer.from('3fc00000', 'hex'), Buffer.from('00', 'hex')]);
+    await bench.drained('floats');
+    expect((await rowsOf('floats')).join(' ')).toBe('f,1.5, x,,2 y,3,');
+    await bench.send('frames', [Buffer.from('7fc00000', 'hex')]);
+    await bench.drained('floats');
+    expect((await rowsOf('floats'))[0]).toEqual(['f', null, null]);
+  });
+
+  it('updates the rows of a table whose NOT NULL columns no rule fills, and refuses only a new key', async () => {
+    const { bench, db } = rig;
+    const devices = numbers(0, 300);
+    await db.sql(`CREATE TABLE named (id ${db.dialect.serial} NOT NULL PRIMARY KEY, d VARCHAR(9) NOT NULL UNIQUE,
+      name VARCHAR(9) NOT NULL, photo ${db.dialect.bytes} NOT NULL, site INTEGER NOT NULL DEFAULT 5,
+      a INTEGER, b INTEGER NOT NULL DEFAULT 6, "time" ${db.dialect.time})`);
+    await db.sql(`INSERT INTO named (d, name, photo, site) VALUES ${devices.map((d) => `('d${d}', 'n${d}', 'x', 9)`)}`);
+    await rig.use('named', SET, 'key = d');
+    const t = PAST_MS;
+    await send('named', [
+      ...devices.map((d) => ({ d: `d${d}`, a: d, ...(d % 2 === 0 && { b: d }), t })),
+      { d: 'new', a: 1, b: 1, t },
+      { d: 'd1', a: -1, t: t + 1000 },
+    ]);
+    await send('named', [{ d: 'd2', a: -2, t: t - 1000 }]);
+    const wanted = devices.map((d) => [`d${d}`, `n${d}`, 9, d === 1 ? -1 : d, d % 2 === 0 ? d : 6]);
+    expect(await rowsOf('named', 'd, name, site, a, b')).toEqual(textsOf(wanted).sort());
+    expect(await bench.reasons('named')).toEqual([expect.stringMatching(/null/i)]);
+  });
+
+  it('takes ticks for a clock that is not set, and without a key for no time', async () => {
+    const ticks = ['{"d":1,"a":2,"t":639350000000000000}', '{"d":2,"a":3,"t":134440000000000000}'];
+    await rig.use('ticked', SET, 'key = d');
+    await rig.bench.send('ticked', [`{"d":1,"a":1,"t":${PAST_MS}}`, ...ticks]);
+    await rig.bench.drained('ticked');
+    const rows = await rowsOf('ticked', `a, ${rig.db.dialect.utc('"time"')}`);
+    expect(rows.map(([a, time]) => [a, Date.now() - Date.parse(String(time)) < 600_000]).join()).toBe('2,true,3,true');
+    await rig.use('ticks', SET);
+    await rig.bench.send('ticks', [...ticks, `{"a":4,"t":${PAST_MS}000}`, `{"a":5,"t":${PAST_MS}000000}`]);
+    await rig.bench.drained('ticks');
+    expect([await rowsOf('ticks', 'a'), (await rig.bench.reasons('ticks')).length]).toEqual([[['4'], ['5']], 2]);
+  });
+
   it.each(['time', 'seconds'])(
     'takes the rows of a meter that reboots into 1970, and counts older ones: %s',
     async (type) => {
@@ -162,6 +232,15 @@ export function keyContract(rig: TableRig, isServer = true): void {
     expect([await rowsOf('lagged', 'a'), bench.total('skipped', 'lagged')]).toEqual([[['2']], 1]);
     const [[time]] = await db.sql(`SELECT ${db.dialect.utc('"time"')} FROM lagged`);
     expect(Date.parse(String(time))).toBeGreaterThan((t + 59) * 1000);
+  });
+
+  it('lets no refused row outdate the good ones behind it', async () => {
+    await rig.bench.use(`${tableConf('spurned', `${rig.db.keys()}, key = d`, SET)}
+      rules.heat { from = heat, to_table = spurned, set { d = "'x'", c = "payload", time = now } }`);
+    await send('spurned', [{ d: 'x', a: 1, b: 1, t: PAST_MS }]);
+    await send('spurned', [{ d: 'x', a: 'open', t: PAST_MS + 20_000 }]);
+    await send('spurned', [{ d: 'x', a: 2, b: 2, t: PAST_MS + 10_000 }]);
+    expect([await rowsOf('spurned'), (await rig.bench.reasons('spurned')).length]).toEqual([[['x', '2', '2']], 1]);
   });
 
   it("lets a row that lags fill the columns that one rule's later rows have left NULL", async () => {

@@ -78,7 +78,8 @@ export async function playLine(seed: number, count: number, bounds: readonly num
         all.filter(({ atMs }) => atMs >= startMs && atMs < endMs).length;
       const minutes = (endMs - startMs) / 60_000;
       note('degrees', Number(got('temp')) - meanOf(temp, startMs, endMs, Number));
-      note('parts', Number(got('parts')) - within(parts));
+      // A counter that sends nothing gives no figure.
+      note('parts', Number(got('parts') ?? (within(parts) === 0 ? 0 : Number.NaN)) - within(parts));
       note(
         'total',
         STATES.reduce((sum, name) => sum + (got(`minutes_${name}`) ?? 0), -minutes),

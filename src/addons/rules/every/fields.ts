@@ -2,7 +2,7 @@
 import { writeJson } from '../../../base/text/json.ts';
 import { capturesOf } from '../../../mqtt/template.ts';
 import { type CompiledRule, type RuleSource, sourceFor } from '../compiler.ts';
-import type { ItemCount } from '../items.ts';
+import { type ItemCount, keyAt } from '../items.ts';
 import { type ItemFailure, mapItems, type SplitInput } from '../split.ts';
 import { Transform, type TransformOutcome } from '../transform.ts';
 
@@ -38,11 +38,8 @@ export class FieldFinder {
     const { input, qos, origin } = message;
     if (this.rule.each === null)
       return [this.valueOf(transform.select(input, qos, origin.clientId, origin.username), null)];
-    return mapItems(transform, message, count, ({ keys, values }) =>
-      values.map((item, i) => {
-        const key = keys === null ? BigInt(i) : keys[i];
-        return this.valueOf(transform.selectItem(key, item), String(key));
-      }),
+    return mapItems(transform, message, count, (items) =>
+      items.values.map((_, i) => this.valueOf(transform.selectItem(items, i), keyAt(items, i))),
     );
   }
 

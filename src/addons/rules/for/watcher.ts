@@ -137,6 +137,7 @@ export class ConditionWatcher implements RuleKind, ConditionUser {
     const { counts } = this.context;
     const { input, qos, origin, provenance } = message;
     const known = conditions.get(input.topic);
+    transform.setActive(known?.last === null);
     const isCleared = isClearing(input, origin, provenance);
     const outcome = isCleared ? 'cleared' : transform.select(input, qos, origin.clientId, origin.username);
     counts.matched.value++;
@@ -179,6 +180,7 @@ export class ConditionWatcher implements RuleKind, ConditionUser {
   ): TransformOutcome {
     const properties = packed && unpackProperties(packed);
     const input = { topic, buffer: payload, payloadStart: 0, payloadEnd: payload.length, retain, properties };
+    this.transform.setActive(false);
     return this.transform.select(input, qos, clientId, username);
   }
 

@@ -2,7 +2,7 @@
 import { EARLIEST_MS } from '../../../mqtt/time-value.ts';
 import type { CompiledRule } from '../compiler.ts';
 import { timestampOf } from '../expression.ts';
-import { type ItemCount, type Items, stateOf } from '../items.ts';
+import { type ItemCount, type Items, keyAt, stateOf } from '../items.ts';
 import { numberIn } from '../pace.ts';
 import { type ItemFailure, mapItems, type SplitInput } from '../split.ts';
 import { Transform, type TransformOutcome } from '../transform.ts';
@@ -53,11 +53,8 @@ export class ReadingFinder {
     return [this.reading(transform.select(input, qos, origin.clientId, origin.username), input.topic, null, nowMs)];
   }
 
-  private ofItems(topic: string, { keys, values }: Items, nowMs: number): (SeriesReading | ItemFailure)[] {
-    return values.map((item, i) => {
-      const key = keys === null ? BigInt(i) : keys[i];
-      return this.reading(this.transform.selectItem(key, item), topic, String(key), nowMs);
-    });
+  private ofItems(topic: string, items: Items, nowMs: number): (SeriesReading | ItemFailure)[] {
+    return items.values.map((_, i) => this.reading(this.transform.selectItem(items, i), topic, keyAt(items, i), nowMs));
   }
 
   private reading(

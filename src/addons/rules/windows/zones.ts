@@ -1,4 +1,5 @@
 // Notices a device whose clock is steadily whole hours off, as it is when the device and the gateway differ in zone.
+import { offsetText } from '../../../base/text/units.ts';
 
 const MINUTE_MS = 60_000;
 /** Some zones differ by half an hour. */
@@ -38,12 +39,8 @@ export class ZoneWatch {
     const ownMinutes = -new Date().getTimezoneOffset();
     return {
       hours: units / 2,
-      deviceZone: zoneText(ownMinutes + (units * UNIT_MS) / MINUTE_MS),
-      gatewayZone: `${Intl.DateTimeFormat().resolvedOptions().timeZone} (${zoneText(ownMinutes)})`,
+      deviceZone: offsetText(ownMinutes + (units * UNIT_MS) / MINUTE_MS),
+      gatewayZone: `${Intl.DateTimeFormat().resolvedOptions().timeZone} (${offsetText(ownMinutes)})`,
     };
   }
-}
-
-function zoneText(minutes: number): string {
-  return `UTC${minutes < 0 ? '-' : '+'}${new Date(Math.abs(minutes) * MINUTE_MS).toISOString().slice(11, 16)}`;
 }

@@ -69,6 +69,7 @@ export const BRIDGE_WORDS: Readonly<Record<string, string>> = {
   'Add a rule': '添加规则',
   'New JSON object': '新的 JSON 对象',
   'New object': '新对象',
+  'None: the value is the whole result.': '无：该值即为整个结果。',
   'None: the payload is sent unchanged.': '无：消息内容原样发送。',
   'None: the alarm has topic, silent and last.': '无：告警包含 topic、silent 和 last。',
   'None: the columns are topic, key, payload and value.': '无：列为 topic、key、payload 和 value。',

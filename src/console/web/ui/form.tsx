@@ -8,7 +8,7 @@ import { type Binding, literalOptions, problemsOf, useAction } from '../lib/form
 import { t } from '../lib/words.ts';
 import { tellOutcome } from './changes.tsx';
 import { KeepCheck } from './keep-check.tsx';
-import { ActionForm, Button, Check, Confirm, Dialog, Failed, SelectField, TextField } from './parts.tsx';
+import { ActionForm, Button, Check, Choice, Confirm, Dialog, Failed, SelectField, TextField } from './parts.tsx';
 import { useProblemFocus } from './problem-focus.ts';
 import { TrialNote } from './unsettled.tsx';
 
@@ -115,6 +115,15 @@ export function SecretField(props: ComponentProps<typeof TextField>) {
 
 export function QosField(binding: Binding<string>) {
   return <SelectField label="QoS" {...binding} options={literalOptions(['0', '1', '2'])} />;
+}
+
+/** How the sample of a rule's tester is written. */
+export function SampleFormat(binding: Binding<'text' | 'hex'>) {
+  const options = [
+    ['text', t('Text')],
+    ['hex', 'Hex'],
+  ] as const;
+  return <Choice label={t('Input format')} {...binding} options={options} />;
 }
 
 /** A link that shows and hides the tester of a rule. */

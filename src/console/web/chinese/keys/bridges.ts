@@ -233,8 +233,8 @@ export const BRIDGE_KEYS: Readonly<Record<string, string>> = {
   'Further servers, tried in order after server.': '其他服务器，在 server 之后依次尝试。',
   'MQTT topic filters, or nng:<bridge> for messages from that NNG bridge.':
     'MQTT 主题过滤器，或 nng:<bridge> 表示来自该 NNG 桥接的消息。',
-  'CEL condition over topic, payload, rawPayload, qos, retain, clientId, username, properties and now. Only messages for which it is true are processed. Empty = all.':
-    '对 topic、payload、rawPayload、qos、retain、clientId、username、properties 和 now 的 CEL 条件。仅处理结果为真的消息。空 = 全部。',
+  'CEL condition over topic, payload, rawPayload, qos, retain, clientId, username, properties and now, and with for also active. Only messages for which it is true are processed. Empty = all.':
+    '对 topic、payload、rawPayload、qos、retain、clientId、username、properties 和 now 的 CEL 条件；使用 for 时还可用 active。仅处理结果为真的消息。空 = 全部。',
   'The new JSON payload: each key with a CEL expression; "*" copies all fields of an object. Empty = the payload is unchanged.':
     '新的 JSON 消息内容：每个键对应一个 CEL 表达式；"*" 复制对象的所有字段。空 = 消息内容不变。',
   'Type of payload in expressions. auto: JSON if valid, else text, else bytes. json: other messages are dropped and counted.':
@@ -254,8 +254,8 @@ export const BRIDGE_KEYS: Readonly<Record<string, string>> = {
     '按此间隔发送 to 相同的所有主题的最新值，不再发送单条消息。0 = 关闭。',
   'How long a value counts without a new message. 0 = until the next one. Required with every.':
     '没有新消息时值保持有效的时长。0 = 直到下一个值。使用 every 时必填。',
-  'CEL expression for the number that a window sums up, or the value that every holds. Empty = the item, or the payload.':
-    '窗口所汇总数值或 every 所保持值的 CEL 表达式。留空 = 条目本身，或消息内容。',
+  'CEL expression for the number that a window sums up, the value that every holds, or else the whole result, in which text has no quotes. Empty = the item, or the payload.':
+    'CEL 表达式：窗口所汇总的数值、every 所保持的值，否则为整个结果（文本不带引号）。留空 = 条目本身，或消息内容。',
   'CEL expression for the time of a reading, which chooses its window. Empty = the time of arrival.':
     '读数时间的 CEL 表达式，它决定读数所属的窗口。留空 = 到达时间。',
   'How long a window stays open after its end, its last reading and the start of the gateway. Absent = with time, one window but at least an hour. Without time, 0, or one window for messages that bring their time along.':

@@ -14,8 +14,9 @@ import { type Fetched, useData } from '../../lib/live.ts';
 import { sampleTopic } from '../../lib/topic-filter.ts';
 import type { ReqList, Rule } from '../../lib/types.ts';
 import { answerText, t } from '../../lib/words.ts';
+import { SampleFormat } from '../../ui/form.tsx';
 import { FrameBytes } from '../../ui/frame-bytes.tsx';
-import { Alert, Aside, Badge, Check, Choice, Facts, TextField } from '../../ui/parts.tsx';
+import { Alert, Aside, Badge, Check, Facts, TextField } from '../../ui/parts.tsx';
 
 /** A rule's direction: pub turns messages into frames, sub frames into messages. */
 export type Direction = 'pub' | 'sub';
@@ -155,14 +156,7 @@ export function RuleTester(props: TesterProps) {
         />
       </div>
       <div class="line">
-        <Choice
-          label={t('Input format')}
-          {...field('form')}
-          options={[
-            ['text', t('Text')],
-            ['hex', 'Hex'],
-          ]}
-        />
+        <SampleFormat {...field('form')} />
         {type === 'pub' && <Check label="RETAIN" {...field('retain')} />}
       </div>
       <div class="outcome" aria-live="polite">

@@ -57,6 +57,7 @@ function plainResult(rule: FormBlock): string {
     return kind === 'items'
       ? t('None: the columns are topic, key, payload and value.')
       : t('None: the columns are topic and payload.');
+  if (effective(rule, 'value') !== '') return t('None: the value is the whole result.');
   return kind === 'items' ? t('None: each item is sent as it is.') : t('None: the payload is sent unchanged.');
 }
 
@@ -118,10 +119,11 @@ function tableField(rule: FormBlock, tables: readonly string[]): KeyField<'to_ta
   return { key: 'to_table', label: t('To: table'), words, hidden: names.length === 1 };
 }
 
-/** The keys of windows and samples. One that is filled in stays visible, so that it can be cleared. */
+/** The keys that only some kinds use. One that is filled in stays visible, so that it can be cleared. */
 function dependentFields(rule: FormBlock): KeyField<'hold' | 'value' | 'time' | 'wait'>[] {
   const kind = kindOf(rule);
-  const used = kind === 'windows' ? ['value', 'time', 'wait'] : kind === 'samples' ? ['hold', 'value'] : [];
+  const ofOthers = kind === 'messages' || kind === 'items' ? ['value'] : [];
+  const used = kind === 'windows' ? ['value', 'time', 'wait'] : kind === 'samples' ? ['hold', 'value'] : ofOthers;
   const fields = [
     { key: 'hold', label: t('A value counts for'), hint: t('0 = until the next one.'), placeholder: '5m' },
     {

@@ -4,14 +4,14 @@
 import type { ItemOutcomeJson, LiveOutcomeJson, RuleOutcomeJson } from '../../../../admin/api/rules.ts';
 import type { Qos } from '../../../../mqtt/packet.ts';
 import { call } from '../../lib/api.ts';
-import { fromBase64 } from '../../lib/bytes.ts';
+import { fromBase64, fromHex, toBase64 } from '../../lib/bytes.ts';
 import { useSettled } from '../../lib/delayed.ts';
 import { useAction, useForm } from '../../lib/form.ts';
 import { count, duration, short } from '../../lib/format.ts';
 import { useLoaded } from '../../lib/live.ts';
 import { sampleTopic } from '../../lib/topic-filter.ts';
 import { answerText, t } from '../../lib/words.ts';
-import { QosField } from '../../ui/form.tsx';
+import { QosField, SampleFormat } from '../../ui/form.tsx';
 import { Aside, Badge, Button, Failed, TextField } from '../../ui/parts.tsx';
 import { Table, type TableColumn } from '../../ui/table.tsx';
 
@@ -135,10 +135,18 @@ function Live({ rule, version }: Pick<TrialProps, 'rule' | 'version'>) {
 
 export function RuleTrial({ rule, version, from, hasWindow }: TrialProps) {
   const filter = from.split('\n').find((one) => one !== '' && !one.startsWith('nng:')) ?? '';
-  const { values: sample, field } = useForm({ topic: sampleTopic(filter), payload: '{"temp":21.5}', qos: '0' });
-  const lines = sample.payload.split('\n').filter((line) => line.trim() !== '');
-  const payloads = hasWindow && lines.length > 0 ? lines : undefined;
-  const body = useSettled({ rule, ...sample, payloads, qos: Number(sample.qos) as Qos });
+  const { values, field } = useForm({
+    topic: sampleTopic(filter),
+    payload: '{"temp":21.5}',
+    qos: '0',
+    form: 'text' as 'text' | 'hex',
+  });
+  const lines = values.payload.split('\n').filter((line) => line.trim() !== '');
+  const payloads = hasWindow && lines.length > 0 ? lines : [values.payload];
+  const frames = values.form === 'hex' ? payloads.map(fromHex) : null;
+  const isValid = frames?.includes(null) !== true;
+  const sample = frames ? { payloads_base64: frames.map((one) => (one ? toBase64(one) : '')) } : { payloads };
+  const body = useSettled({ rule, topic: values.topic, ...sample, qos: Number(values.qos) as Qos });
   const load = async () => (await call('POST /rules/test', { body })).data;
   const { value, error } = useLoaded(load, JSON.stringify([body, version]));
   return (
@@ -150,14 +158,18 @@ export function RuleTrial({ rule, version, from, hasWindow }: TrialProps) {
           label={t('Payload')}
           {...field('payload')}
           hint={hasWindow ? t('one message on each line') : undefined}
+          problem={isValid ? null : t('Not valid hex.')}
           rows={hasWindow ? 4 : 2}
           mono
           wide
         />
       </div>
+      <div class="line">
+        <SampleFormat {...field('form')} />
+      </div>
       <div class="outcome" aria-live="polite">
         <Failed error={error} />
-        {error === null && value !== null && 'outcome' in value && <Outcome outcome={value} />}
+        {isValid && error === null && value !== null && 'outcome' in value && <Outcome outcome={value} />}
       </div>
       <Live rule={rule} version={version} />
     </Aside>
