@@ -4,6 +4,7 @@
 import { accessSync, constants } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { type Command, Option } from 'commander';
+import { PHRASES } from '../base/text/phrases.ts';
 import type { Loaded } from '../config/config.ts';
 import { loadWithSource } from '../config/load.ts';
 import { isRead, namedFiles } from '../config/named-files.ts';
@@ -11,6 +12,8 @@ import { fileError, formatProblem, type Problem } from '../config/problem.ts';
 import { ROOT } from '../config/schema/schema.ts';
 import { withUnits } from '../config/schema/units.ts';
 import { type BlockNode, nodeAt } from '../config/text/node.ts';
+import { hasNoWebUser, needsLogin } from '../config/web-users.ts';
+import type { StartProblem } from '../gateway/features/changes/preflight.ts';
 import { installationWarnings } from '../gateway/manage/installation.ts';
 import { checkRules } from '../gateway/optional/rules.ts';
 import { checkPolicies } from '../gateway/policies.ts';
@@ -30,8 +33,8 @@ export interface CheckOptions extends StartOptions {
 export interface CheckPlace {
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly cwd: string;
-  /** Why a start in the folder `cwd` would fail, or null. */
-  readonly startProblem?: (loaded: Loaded, cwd: string) => Promise<string | null>;
+  /** Why a start in the folder `cwd` would fail under this account. */
+  readonly startProblems?: (loaded: Loaded, cwd: string) => Promise<StartProblem[]>;
   /** Runs the tools that know the installed service. */
   readonly ask?: Ask;
 }
@@ -40,17 +43,20 @@ export interface CheckPlace {
 const INVALID = 78;
 /** The keys whose files stop a start if the service cannot use them. Other parts only fail themselves. */
 const NEEDED_TO_START = /^(?:configuration|auth|listeners|http_server|proxy|persistence|log|plugins)\b/;
+const ONLY_VIEWERS =
+  'there is none, so other accounts of this machine are viewers, and need a login to publish or watch messages; ' +
+  `${PHRASES.firstUser}; from then on, scrapers of /metrics on this port need a login too`;
 
 export function thisProcess(): CheckPlace {
   const cwd = process.cwd();
-  const startProblem = async (loaded: Loaded, folder: string): Promise<string | null> => {
-    const { whyNoFirstStart } = await import('../gateway/features/changes/preflight.ts');
-    if (folder === cwd) return whyNoFirstStart(loaded);
+  const startProblems = async (loaded: Loaded, folder: string): Promise<StartProblem[]> => {
+    const { firstStartProblems } = await import('../gateway/features/changes/preflight.ts');
+    if (folder === cwd) return firstStartProblems(loaded);
     // The parts look for files from the working directory of the process.
     process.chdir(folder);
-    return whyNoFirstStart(loaded).finally(() => process.chdir(cwd));
+    return firstStartProblems(loaded).finally(() => process.chdir(cwd));
   };
-  return { env: process.env, cwd, startProblem, ask: askSystem };
+  return { env: process.env, cwd, startProblems, ask: askSystem };
 }
 
 /** Returns the exit code. Throws ConfigError and GatewayError CFG-READ like loadConfig; cli.ts prints those. */
@@ -78,9 +84,17 @@ export async function check(
     ...(await installationWarnings(loaded, cwd)),
   ];
   warnings.push(...expiryWarnings(loaded, cwd).map((warning) => ({ at: wholeFile(loaded), ...warning })));
-  const failure =
-    (await place.startProblem?.(loaded, cwd)) ?? closed.find(({ key }) => NEEDED_TO_START.test(key))?.message;
+  const problems = (await place.startProblems?.(loaded, cwd)) ?? [];
+  // The service may have another account, or more groups. Only `closed` has been tested with its own rights.
+  for (const { message } of problems.filter(({ isDenied }) => isDenied))
+    warnings.push({ at: wholeFile(loaded), key: 'this account could not start it', message });
+  const failure = (problems.find(({ isDenied }) => !isDenied) ?? closed.find(({ key }) => NEEDED_TO_START.test(key)))
+    ?.message;
   for (const one of warnings) io.stderr.write(`${formatProblem(one)} (warning)\n`);
+  if (hasNoWebUser(loaded.config) && !needsLogin(loaded.config))
+    io.stderr.write(
+      `${formatProblem({ at: wholeFile(loaded), key: 'http_server.users', message: ONLY_VIEWERS })} (note)\n`,
+    );
   if (failure)
     io.stderr.write(`${formatProblem({ at: wholeFile(loaded), key: 'a start would fail', message: failure })}\n`);
   if (options.print) io.stdout.write(`${JSON.stringify(withUnits(ROOT, loaded.masked, true), null, 2)}\n`);

@@ -54,13 +54,13 @@ export function buildWebUsers(http: HttpKeys, sink: Sink): WebUserConfig[] {
 }
 
 /**
- * Whether a console without users must admit nobody. An operator reads and publishes every topic, so the console is
- * open to all local processes only while MQTT gives them as much.
+ * Whether a console without users must admit nobody. A viewer sees every topic and reads every retained value, so the
+ * console is open to all local processes only while MQTT gives them as much.
  */
 export function needsLogin({ httpServer, listeners, auth }: Config): boolean {
   const hasRights = (auth.acl ?? auth.aclFile ?? auth.dynamicSecurity ?? auth.httpAuth?.aclReq ?? null) !== null;
   if (httpServer?.namesUsers || hasRights || auth.httpAuth?.ask === 'all') return true;
-  return listeners.length === 0 ? !auth.allowAnonymous : !listeners.some(isOpenToAll);
+  return !listeners.some(isOpenToAll);
 }
 
 function isOpenToAll(listener: ListenerConfig): boolean {
@@ -72,7 +72,12 @@ function isOpenToAll(listener: ListenerConfig): boolean {
   return listener.allowAnonymous && isReachable && !needsProof && aclFile === null && mountPoint === '';
 }
 
+/** Whether the console would ask for a password, but has no user. */
+export function hasNoWebUser({ httpServer }: Config): boolean {
+  return httpServer?.authType === 'basic' && httpServer.users.length === 0;
+}
+
 /** Whether nobody can log in to the console. */
 export function lacksFirstUser(config: Config): boolean {
-  return config.httpServer?.authType === 'basic' && config.httpServer.users.length === 0 && needsLogin(config);
+  return hasNoWebUser(config) && needsLogin(config);
 }

@@ -6,7 +6,7 @@ import type { Engine } from '../broker/broker.ts';
 import type { ProgramHooks } from './features/plugins/hooks.ts';
 import { type Common, type Part, type Prepared, started, type Transition } from './lifecycle.ts';
 import { fetchKeys } from './optional/fetch-keys.ts';
-import { authOptions, secretPath } from './options.ts';
+import { authOptions, changedAuthOptions, secretPath } from './options.ts';
 
 const SECTIONS = ['auth', 'listeners'] as const;
 
@@ -32,15 +32,14 @@ export class AccessPart implements Part {
     return started(this.made);
   }
 
-  async prepare({ next: { config }, effects }: Transition): Promise<Prepared> {
+  async prepare({ before, next: { config }, effects }: Transition): Promise<Prepared> {
     const { log, metrics, clock, ledger, folder, hooks } = this.parts;
-    const options = authOptions(config, folder);
-    if (this.made === null) {
+    if (this.made === null || before === null) {
       const deps = { log, metrics, clock, ledger, secretPath: secretPath(config), fetchKeys, hooks: hooks()?.auth };
-      this.made = await AccessControl.build(options, deps);
+      this.made = await AccessControl.build(authOptions(config, folder), deps);
       return {};
     }
-    const change = await this.made.prepare(options);
+    const change = await this.made.prepare(changedAuthOptions(before.config, config, folder, this.made.accounts?.path));
     const { usersAdded, usersRemoved, usersChanged } = change;
     Object.assign(effects, { usersAdded, usersRemoved, usersChanged });
     this.revoked = change.revoked;

@@ -135,6 +135,20 @@ export function authOptions(config: Config, folder: string | null = null): AuthO
   };
 }
 
+/**
+ * The options for a change at run time. Accounts that lie beside the store move with it, and so not before a restart.
+ * @param openFile that of the accounts of `before`
+ */
+export function changedAuthOptions(
+  before: Config,
+  next: Config,
+  folder: string | null,
+  openFile?: string,
+): AuthOptions {
+  const stays = [before, next].every(({ auth }) => auth.dynamicSecurity?.file === null);
+  return { ...authOptions(next, folder), ...(stays && openFile !== undefined && { accountsFile: openFile }) };
+}
+
 const ACCOUNTS_FILE = 'dynamic-security.json';
 
 /** The file for users managed by control topic and REST API. Throws CFG-INVALID if there is no location. */

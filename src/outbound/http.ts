@@ -134,6 +134,12 @@ export class HttpClient {
     }
   }
 
+  /** A text of the service without the path and query of its URL, which error pages repeat and which may be secret. */
+  withoutTarget(text: string): string {
+    const parts = [this.url.pathname, this.url.search].filter(({ length }) => length > 1);
+    return parts.reduce((rest, part) => rest.replaceAll(part, `${part[0]}***`), text);
+  }
+
   /** Ends all requests and connections. */
   close(): void {
     for (const limit of this.underway) limit.abort(new Error('given up'));

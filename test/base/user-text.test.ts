@@ -54,6 +54,10 @@ describe('decodeSecret', () => {
       expect(() => decodeSecret(bytes)).toThrow('save it as UTF-8');
   });
 
+  test.each(['token\n  ', 'token\r\n \t\r\n', 'token\n\n \n\n'])('%j reads like a clean file', (text) => {
+    expect(decodeSecret(Buffer.from(text))).toBe('token');
+  });
+
   test.each(SAVED)('%s: only the line ends are removed', (_, save) => {
     expect(decodeSecret(save(' pass wörd \n\n\n'))).toBe(' pass wörd ');
   });

@@ -1,6 +1,6 @@
 // `check` and `doctor` report what only the parts of a gateway find, and start none of them.
 import { once } from 'node:events';
-import { chownSync, readdirSync } from 'node:fs';
+import { chmodSync, chownSync, mkdirSync, readdirSync } from 'node:fs';
 import net, { type AddressInfo } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
 import { runCli } from '../../src/cli/cli.ts';
@@ -51,6 +51,48 @@ test.runIf(process.getuid?.() === 0)("check as root accepts a plugin of the serv
   onTestFinished(() => site.remove());
   chownSync(site.write('a.mjs', 'export default { authorizePublish: () => true };'), 65534, 65534);
   expect(await runCli(['check', '-c', site.write('site.conf', 'plugins = [a.mjs]')], fakeIo())).toBe(0);
+});
+
+/** Runs `check` beside the folder and the file `closed`, which this account may not use. */
+async function checkWithoutRights(conf: string) {
+  const [site, io] = [new Site(), fakeIo()];
+  const file = site.write('site.conf', `listeners.tcp.bind = "127.0.0.1:0"\n${conf}`);
+  // This also loads the code, which the other account may not be able to read.
+  await runCli(['check', '-c', file], fakeIo());
+  mkdirSync(`${site.folder}/folder`, 0o555);
+  chmodSync(site.write('closed', ''), 0);
+  for (const open of [site.folder, file]) chmodSync(open, 0o755);
+  const isRoot = process.getuid?.() === 0;
+  if (isRoot) process.seteuid?.(65534);
+  try {
+    return { code: await runCli(['check', '-c', file], io), text: io.stderr.text() };
+  } finally {
+    if (isRoot) process.seteuid?.(0);
+    await site.remove();
+  }
+}
+
+test.for([
+  'persistence.path = "{dir}/folder/a.db"',
+  'listeners.ssl { bind = "127.0.0.1:0", keyfile = "{dir}/closed", certfile = "{dir}/closed" }',
+  'auth.password_file = "{dir}/closed"',
+  'auth.dynamic_security.file = "{dir}/closed"',
+  'http_server { auth_type = jwt, jwt.public.keyfile = "{dir}/closed" }',
+])('check only warns if its own account lacks the permission for %s', async (conf) => {
+  const { code, text } = await checkWithoutRights(conf);
+  expect([code, text]).toEqual([0, expect.stringMatching(/(closed|folder).*\(warning\)/)]);
+});
+
+test('a denied permission does not hide a mistake from check', async () => {
+  const found = await checkWithoutRights('persistence.path = "{dir}/folder/a.db", auth.jwt.secret = short');
+  expect(found).toMatchObject({ code: 78, text: expect.stringMatching(/a start would fail: .*secret/) });
+});
+
+test('check says what other accounts may do at a console without users', async () => {
+  const note = /other accounts .* viewers, and need a login to publish or watch messages.*scrapers/;
+  expect(await run('check', 'http_server {}')).toMatchObject({ code: 0, text: expect.stringMatching(note) });
+  for (const conf of ['', 'http_server.auth_type = no_auth', 'http_server { username = a, password = long-enough }'])
+    expect((await run('check', conf)).text).not.toMatch(note);
 });
 
 test('check names the accounts without a role beside an ACL file', async () => {

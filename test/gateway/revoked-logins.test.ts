@@ -50,6 +50,44 @@ test.each([
   expect([await roleOf(login), site.config.mqtt.maxQos]).toEqual([after, 2]);
 });
 
+test.each([
+  ['whom the console has kept', ADMINS, '?keep=true'],
+  ['who was never kept', ADMINS, ''],
+  ['of the file, with a newer password', USERS, ''],
+])('a removed user %s leaves no password that her key enable would bring back', async (_, conf, query) => {
+  const { site, roleOf, ask } = await given(conf);
+  const [key, logins] = ['http_server.users.eve.enable', [EVE, 'eve:new-password']];
+  await ask('POST', '/config?keep=true', { values: { 'mqtt.max_qos': 1 } });
+  const main = readFileSync(`${site.folder}/site.conf`, 'utf8');
+  await ask('PUT', `/users/eve${query}`, { password: 'new-password' });
+  await ask('DELETE', '/users/eve');
+  expect(readFileSync(`${site.folder}/tidegate.d/50-console.conf`, 'utf8')).not.toContain('password');
+  for (const [where, body] of [
+    ['/config/patch', { unset: [key] }],
+    ['/config', { values: { [key]: 'null' } }],
+    ['/config?keep=true', { values: { [key]: 'null' } }],
+    ['/config?keep=true', { values: { [key]: true } }],
+  ] as const) {
+    await site.call('POST', where, body, BOSS);
+    expect(await Promise.all(logins.map(roleOf))).toEqual([401, 401]);
+  }
+  await site.start();
+  expect(await Promise.all(logins.map(roleOf))).toEqual([401, 401]);
+  expect(readFileSync(`${site.folder}/site.conf`, 'utf8')).toBe(main);
+  await ask('PUT', `/users/eve${query}`, { password: 'third-password' });
+  expect(await Promise.all([...logins, 'eve:third-password'].map(roleOf))).toEqual([401, 401, 'viewer']);
+});
+
+test('a user who is only switched off keeps her password', async () => {
+  const { site, roleOf, ask } = await given(ADMINS);
+  await ask('PUT', '/users/eve?keep=true', { password: 'eve-password' });
+  await ask('POST', '/config', { values: { 'http_server.users.eve.enable': false } });
+  await site.start();
+  expect(await roleOf(EVE)).toBe(401);
+  await ask('POST', '/config', { values: { 'http_server.users.eve.enable': true } });
+  expect(await roleOf(EVE)).toBe('viewer');
+});
+
 test('a new user and a higher role still end with a restart, and a dry run saves nothing', async () => {
   const { site, roleOf, ask } = await given(`${USERS}http_server.users.wall.password = wall-password`);
   await ask('PUT', '/users/new', { password: 'new-password' });

@@ -27,6 +27,7 @@ test.each([
   [RULES, {}, 401],
   ['listeners.tcp.mount_point = "a/"', {}, 401],
   ['listeners = null, listeners.unix.path = "/run/tidegate/mqtt.sock"', {}, 401],
+  ['listeners.tcp.enable = false', {}, 401],
   ['http_server.users.a { password = long-enough, enable = false }', {}, 401],
   ['', { forwarded: 'for=192.0.2.1' }, 401],
   ['', { 'x-forwarded-for': '192.0.2.1' }, 401],

@@ -175,7 +175,7 @@ export class WebhookSender extends SinkSender {
     // A timer may fire a moment early.
     const isLate = clock.mono() - beganMs >= 0.9 * this.settings.cancelTimeoutMs;
     const failure = failureOf(result, isLate, deliveries[0].place === 'set aside');
-    const reason = reasonOf(result);
+    const reason = reasonOf(result, this.parts.http);
     if (failure === null || askedMs > 0) dispatcher.unavailable(deliveries, reason, askedMs);
     else dispatcher.batchFailed(deliveries, failure, reason);
   }
@@ -192,7 +192,9 @@ function failureOf(result: HttpResult, late: boolean, isSetAside: boolean): Deli
   return verdictOf(result) === 'refused' ? 'rejected' : 'failed';
 }
 
-function reasonOf({ why, body }: HttpResult): string {
-  const answer = wholeCharacters(body.subarray(0, REASON_CHARACTERS)).toString().replace(/\s+/g, ' ').trim();
+/** Viewers read it. */
+function reasonOf({ why, body }: HttpResult, http: HttpClient): string {
+  const shown = Buffer.from(http.withoutTarget(body.toString()));
+  const answer = wholeCharacters(shown.subarray(0, REASON_CHARACTERS)).toString().replace(/\s+/g, ' ').trim();
   return answer === '' ? why : `${why}: ${answer}`;
 }

@@ -231,8 +231,9 @@ export class WebAccess {
   }
 
   /**
-   * An admin can send the gateway's secrets anywhere, so only the accounts that could read them anyway are admins. A
-   * web server on this machine would lend its account to remote callers; a written no_auth says that it checks them.
+   * An admin can send the gateway's secrets anywhere, so only the accounts that could read them anyway are admins. The
+   * others are viewers: an operator reads and purges queues, which no MQTT client can do. A web server on this machine
+   * would lend its account to remote callers; a written no_auth says that it checks them.
    */
   private async withoutUsers(asking: RequestHead, settings: HttpSettings, changes: boolean): Promise<Caller | Refusal> {
     if (!isOpen(settings) || isForwarded(asking.headers))
@@ -244,7 +245,7 @@ export class WebAccess {
     if (session !== null) return session;
     const uid = (await asking.account?.()) ?? null;
     if (uid === 0 || uid === process.geteuid?.()) return caller;
-    return { username: uid === null ? 'guest' : `uid ${uid}`, role: 'operator', via: 'open' };
+    return { username: uid === null ? 'guest' : `uid ${uid}`, role: 'viewer', via: 'open' };
   }
 
   /** Without credentials, Host must name this machine: another name that resolves to it indicates DNS rebinding. */

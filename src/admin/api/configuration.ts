@@ -3,6 +3,7 @@
 
 import * as v from 'valibot';
 import { holdsPrivateKey } from '../../base/net/pem.ts';
+import { maskPath } from '../../base/net/url.ts';
 import { snakeKeys } from '../../base/text/snake-keys.ts';
 import type { ListenerConfig } from '../../config/config.ts';
 import type { ChangeResult, ConsoleOptions, Json, JsonObject, ShownConfig } from '../admin.ts';
@@ -125,6 +126,19 @@ function hostOf(url: string): string {
   } catch {
     return MASK;
   }
+}
+
+/** The services whose URL may be all that it takes to send to them. */
+const SECRET_PATHS: readonly string[] = ['webhook', 'tracing'];
+
+function withMaskedPaths(tree: JsonObject): JsonObject {
+  const sections = SECRET_PATHS.flatMap((name) => {
+    const section = tree[name];
+    return isObject(section) && typeof section.url === 'string'
+      ? [[name, { ...section, url: maskPath(section.url) }]]
+      : [];
+  });
+  return { ...tree, ...Object.fromEntries(sections) };
 }
 
 function httpSection({ httpServer }: ShownConfig): JsonObject {
@@ -285,7 +299,9 @@ export const CONFIGURATION_ROUTES = [
     text: 'the effective configuration with the keys of the file, without secrets',
     role: 'viewer',
     reply: { data: ANY_OBJECT },
-    handle: (_, { config }) => ({ data: config.view() }),
+    handle: ({ caller }, { config }) => ({
+      data: caller.role === 'admin' ? config.view() : withMaskedPaths(config.view()),
+    }),
   }),
   route('GET /reload', {
     text: 'the limits that can be set while running',

@@ -95,10 +95,10 @@ export const USER_ROUTES = [
     handle: async ({ params: { name }, query, caller, found: user }, parts) => {
       if (user === undefined) return fail('user');
       if (!leavesAdmin(parts, name, null)) return fail('value', PHRASES.noAdmin);
-      // An overlay file cannot delete, so the user is disabled instead.
+      // A user who was only switched off would keep the password, and one key would bring it back.
       return changed(
         await parts.config.set(
-          new Map([[`http_server.users.${name}.enable`, false]]),
+          new Map([[`http_server.users.${name}`, 'null']]),
           ...caution({ query, caller }, isAsSeen(parts, name, query.if_match)),
         ),
         'user',

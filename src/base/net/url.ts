@@ -23,6 +23,11 @@ export function maskUrl(url: string): string {
   );
 }
 
+/** Masks the path of a URL that maskUrl() has returned: https://host/***. Chat services put the secret there. */
+export function maskPath(url: string): string {
+  return url.replace(/^([^/]*\/\/[^/?]*)\/[^?]+/, '$1/***');
+}
+
 /** For display: without user, password and query. Throws if it is not a URL. */
 export function shownUrl(url: string): string {
   const { protocol, host, pathname } = new URL(url);

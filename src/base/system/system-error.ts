@@ -61,6 +61,11 @@ export function isDamageError(error: unknown): boolean {
   return [...DAMAGE].flat().includes(errorCode(error));
 }
 
+/** Whether an error, or one of its causes, is the system's "permission denied". */
+export function isPermissionError(error: unknown): boolean {
+  return error instanceof Error && (['EACCES', 'EPERM'].includes(errorCode(error)) || isPermissionError(error.cause));
+}
+
 /** Whether a file could not be used because of its disk, as opposed to its path or its permissions. */
 export function isDiskError(error: unknown): boolean {
   return DISK_ERRORS.includes(errorCode(error));

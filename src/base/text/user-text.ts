@@ -78,9 +78,12 @@ function withoutComments(text: string, syntax: Syntax): string {
     : text.replace(pattern, (found, comment) => (comment ? ' '.repeat(found.length) : found));
 }
 
-/** A password or token from a file, without a byte order mark and the last line ends. Throws TextError. */
+/** A password or token from a file, without a byte order mark, its line end and blank last lines. Throws TextError. */
 export function decodeSecret(bytes: Uint8Array): string {
-  return unlessNul(legacyHookDecode(bytes)).replace(/(?<![\r\n])[\r\n]+$/, '');
+  const text = unlessNul(legacyHookDecode(bytes));
+  const start = text.trimEnd();
+  // Spaces at the end of the secret's own line belong to it.
+  return start + text.slice(start.length).split(/[\r\n]/, 1)[0];
 }
 
 /**

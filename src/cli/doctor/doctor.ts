@@ -54,7 +54,9 @@ export async function doctor(
     (warning.access ? access : configuration).warn(formatProblem(warning), 'see the file and line in the message');
   const files = checkFiles(loaded, view);
   // A start would stop at the first file that is missing.
-  const failure = files.some(({ state }) => state === 'fail') ? null : await place.startProblem?.(loaded, cwd);
+  const failure = files.some(({ state }) => state === 'fail')
+    ? null
+    : (await place.startProblems?.(loaded, cwd))?.at(0)?.message;
   if (failure)
     configuration.fail(`a start would fail: ${failure}`, 'correct the key or the file that the message names');
   else if (warnings.length === 0) configuration.ok(loaded.file ?? 'built-in defaults');

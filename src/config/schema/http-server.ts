@@ -100,7 +100,7 @@ export const HTTP_SERVER = optional(
       restart: true,
       text:
         'How requests are authenticated. With basic and no user, root and the account of the gateway are admins, ' +
-        'and other local accounts operators, but only while MQTT is open to them too. no_auth: all are admins.',
+        'and other local accounts viewers, but only while MQTT is open to them too. no_auth: all are admins.',
       when: ALWAYS,
       access: restriction((_, b) => b === 'no_auth'),
     }),

@@ -274,7 +274,7 @@ export class Web {
             this.parts.proxies()?.drain(upstream, name, on) ? { ok: true } : { ok: false, why: 'missing' },
         },
         logTail: this.logLines(),
-        store: () => storeView(metrics, current.config.persistence),
+        store: () => storeView(metrics, current.started.config.persistence),
         inventory:
           current.keptFile === null
             ? undefined
@@ -285,7 +285,7 @@ export class Web {
         print: this.parts.print,
         controlFolder: this.parts.controlFolder,
         certificates: this.parts.certificates,
-        loginsFile: first === null ? null : loginsPath(current.config),
+        loginsFile: first === null ? null : loginsPath(current.started.config),
         sparkplug: this.parts.sparkplug,
         sites: this.parts.sites,
         httpsContext: async (tls) =>

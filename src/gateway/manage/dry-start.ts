@@ -9,7 +9,7 @@ import { Addresses } from '../addresses.ts';
 import { Gateway, type GatewayParts } from '../gateway.ts';
 import { Lifecycle, type Part } from '../lifecycle.ts';
 import { authOptions } from '../options.ts';
-import { keptPath, reasonOf } from './kept.ts';
+import { keptPath } from './kept.ts';
 
 /**
  * Throws what a start would. Returns what would not work although the start succeeds.
@@ -38,17 +38,12 @@ export async function dryRun(parts: readonly Part[], loaded: Loaded, { clock }: 
   return (await lifecycle.change(loaded, { reread: true, dryRun: true })).warnings;
 }
 
-/** Why a start on this machine would fail; null if nothing shows that. Connects to nothing. */
-export async function startProblem(loaded: Loaded): Promise<string | null> {
+/** Throws what a start on this machine would, as far as that shows. Connects to nothing. */
+export async function tryStart(loaded: Loaded): Promise<void> {
   const { auth, broker } = loaded.config;
   const jwt = auth.jwt?.remote === null ? auth.jwt : null;
   const config: Config = { ...loaded.config, auth: { ...auth, jwt }, broker: { ...broker, redis: null } };
   const around = { clock: systemClock, log: nullLog, load: () => loaded, relog: () => {} };
-  try {
-    const kept = keptPath(loaded);
-    await dryStart({ ...loaded, config }, authOptions(config, kept && dirname(kept)).accountsFile ?? null, around);
-    return null;
-  } catch (error) {
-    return reasonOf(error);
-  }
+  const kept = keptPath(loaded);
+  await dryStart({ ...loaded, config }, authOptions(config, kept && dirname(kept)).accountsFile ?? null, around);
 }

@@ -73,6 +73,12 @@ export interface Editor {
   readonly revision: Pick<Revision, 'beforeEdits'>;
 }
 
+/** The keys that were set at run time, and further ones. Those that lie inside a new key are replaced by it. */
+export function withKeys(set: Revision['set'], texts: Revision['set']): Revision['set'] {
+  const isReplaced = (name: string): boolean => [...texts.keys()].some((key) => `${name}.`.startsWith(`${key}.`));
+  return new Map([...[...set].filter(([name]) => !isReplaced(name)), ...texts]);
+}
+
 /** As `--set` takes them. */
 export function overridesOf(set: Revision['set']): string[] {
   return [...set].map(([name, value]) => `${name}=${value}`);

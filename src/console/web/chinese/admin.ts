@@ -183,8 +183,8 @@ export const ADMIN_WORDS: Readonly<Record<string, string>> = {
   'Only the newest {n} are shown.': '仅显示最新的 {n} 条。',
   'Without a login, only root and the account of the gateway are admins. Make a first user as root:':
     '未设登录时，只有 root 和网关自己的账户是管理员。请以 root 身份创建第一个用户：',
-  'No login: root and the account of the gateway are admins, and other accounts of this machine are operators.':
-    '无需登录：root 和网关自己的账户是管理员，本机的其他账户是操作员。',
+  'No login: root and the account of the gateway are admins, and other accounts of this machine are viewers.':
+    '无需登录：root 和网关自己的账户是管理员，本机的其他账户是查看者。',
   series: '个序列',
   'without a usable time': '条没有可用的时间',
   'one message on each line': '每行一条消息',

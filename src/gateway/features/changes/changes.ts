@@ -21,7 +21,7 @@ import type { Tree } from '../../../config/config.ts';
 import { changedKeys, type KeyChange } from '../../../config/reload.ts';
 import { parseDuration } from '../../../config/values.ts';
 import { type Degradation, faultOf } from '../../lifecycle.ts';
-import { type EditRequester, overridesOf, type Revision } from '../../manage/edits.ts';
+import { type EditRequester, overridesOf, type Revision, withKeys } from '../../manage/edits.ts';
 import { checkWritable, invalid, NotKept, unavailable } from '../../manage/kept.ts';
 import type { Review } from '../cuts/part.ts';
 import { checkDeskWay } from './desk-way.ts';
@@ -192,7 +192,7 @@ export class ConfigChanges {
     if (caution.dryRun === true || !keys.every(isLoginKey)) return null;
     const unmet = caution.precondition?.();
     if (unmet) return unmet;
-    const set = new Map([...revision.set, ...[...values].map(([key, value]) => [key, String(value)] as const)]);
+    const set = withKeys(revision.set, new Map([...values].map(([key, value]) => [key, String(value)])));
     // The usual way explains what is wrong with the keys.
     const asked = await this.trials.logins.applied(overridesOf(set)).catch(() => null);
     if (asked === null) return null;

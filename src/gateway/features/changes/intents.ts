@@ -9,7 +9,7 @@ import { diffConfig } from '../../../config/reload.ts';
 import { REMOVED_BLOCK } from '../../../config/resets.ts';
 import { type BlockNode, formatPath, withNode } from '../../../config/text/node.ts';
 import { typedNode } from '../../../config/typed-value.ts';
-import { type EditRequest, overridesOf, type Revision } from '../../manage/edits.ts';
+import { type EditRequest, overridesOf, type Revision, withKeys } from '../../manage/edits.ts';
 import type { LoadKept } from '../../manage/kept.ts';
 import { checkRevocations, keptOutcome, overlap, patched, refuseLocked, replaced } from './patch.ts';
 import { type Intent, NO_FILE, type Proposing } from './proposals.ts';
@@ -23,7 +23,7 @@ export function keysIntent(current: Proposing, load: LoadKept, values: Values, k
   const { set, edits } = current.revision;
   const texts = new Map([...values].map(([name, value]) => [name, String(value)]));
   const paths = [...texts.keys()].map((name) => name.split('.'));
-  if (!keep) return { paths, set: new Map([...set, ...texts]), edits };
+  if (!keep) return { paths, set: withKeys(set, texts), edits };
   const keptTree = [...texts].reduce((tree, [name, text]) => {
     const path = name.split('.');
     return withNode(openedFor(tree, path, load), path, typedNode(path, text, tree.at));

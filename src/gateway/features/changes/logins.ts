@@ -4,7 +4,16 @@
 // Changes and writes nothing.
 import { ROLES } from '../../../admin/admin.ts';
 import type { Loaded, Tree, TreeValue } from '../../../config/config.ts';
-import { flagNode, keptText, NULL_NODE, readKept, same, valueAt, withValue } from '../../../config/keep.ts';
+import {
+  flagNode,
+  keptText,
+  NULL_NODE,
+  readKept,
+  same,
+  valueAt,
+  withoutNode,
+  withValue,
+} from '../../../config/keep.ts';
 import { AMENDS } from '../../../config/kept-logins.ts';
 import { nodeAt, textNode, withNode } from '../../../config/text/node.ts';
 import { isTree } from '../../../config/tree.ts';
@@ -113,19 +122,20 @@ export function withoutRevoked(old: Revision, running: Revision, paths: readonly
  * @param isKept also a user that a start would not know is written
  */
 export function savedLogins(
-  text: string,
+  before: string,
   running: Tree,
   paths: readonly Path[],
   isKept: boolean,
   load: LoadKept,
 ): string {
+  const text = withoutRemoved(before, running, paths, load);
   const { tree } = load([], text);
   const wanted = loginsOf(running).flatMap((login) => login.paths.filter((path) => isKept && isAmong(path, paths)));
   const due = [...readmitted(tree, running, paths), ...wanted];
   if (due.length === 0) return text;
   let kept = readKept('', text);
   const isOfFiles = (path: Path): boolean =>
-    isAmong(path, [USERS]) && isTree(valueAt(tree, path)) && nodeAt(kept, [...path, 'password']) === undefined;
+    [tree, running].every((one) => isTree(valueAt(one, path))) && nodeAt(kept, [...path, 'password']) === undefined;
   const marks = due.filter(isOfFiles).map((path): [Path, TreeValue] => [[...path, AMENDS], true]);
   for (const [key, value] of [...due.flatMap((path) => valuesAt(running, path)), ...marks]) {
     if (same(valueAt(tree, key), value)) continue;
@@ -138,10 +148,22 @@ export function savedLogins(
   return saved;
 }
 
-/** A user that is gone is switched off, since a file that is laid over others deletes nothing. */
+/** The kept changes without the users at these keys who are gone. Of one whom the files define, a null remains. */
+function withoutRemoved(text: string, running: Tree, paths: readonly Path[], load: LoadKept): string {
+  const gone = paths.filter((path) => isAmong(path, [USERS]) && valueAt(running, path) === undefined);
+  if (gone.length === 0) return text;
+  const before = readKept('', text);
+  const bare = gone.reduce(withoutNode, before);
+  const { tree } = load([], keptText(bare));
+  const ofFiles = gone.filter((path) => valueAt(tree, path) !== undefined);
+  const kept = ofFiles.reduce((rest, path) => withNode(rest, path, NULL_NODE), bare);
+  return keptText(kept) === keptText(before) ? text : keptText(kept);
+}
+
+/** A user who is switched off keeps the other keys. */
 function valuesAt(tree: Tree, path: Path): [Path, TreeValue][] {
   const value = valueAt(tree, path) ?? null;
-  if (!isAmong(path, [USERS])) return [[path, value]];
-  const user = isTree(value) && value.enable ? value : { enable: false };
+  if (!isTree(value)) return [[path, value]];
+  const user = value.enable ? value : { enable: false };
   return Object.entries(user).map(([name, inner]) => [[...path, name], inner]);
 }

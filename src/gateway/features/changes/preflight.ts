@@ -4,13 +4,13 @@
 import { accessSync, constants, existsSync, mkdtempSync, rmdirSync, statSync } from 'node:fs';
 import path from 'node:path';
 import { errorText } from '../../../base/errors.ts';
-import { systemErrorText } from '../../../base/system/system-error.ts';
+import { isPermissionError, systemErrorText } from '../../../base/system/system-error.ts';
 import type { Loaded } from '../../../config/config.ts';
 import { same } from '../../../config/keep.ts';
 import { isWritten, namedFiles } from '../../../config/named-files.ts';
 import { Port } from '../../../transport/ports.ts';
 import { refuseDuplicates } from '../../addresses.ts';
-import { existingParent } from '../../manage/kept.ts';
+import { existingParent, reasonOf } from '../../manage/kept.ts';
 import { missingPackages } from '../../manage/packages.ts';
 import { inspectPlugins, tryPlugins } from '../plugins/try-out.ts';
 
@@ -33,21 +33,44 @@ export async function checkStart(started: Loaded, before: Loaded, next: Loaded):
   if (!same(before.config.plugins, next.config.plugins)) await tryPlugins(next);
 }
 
+export interface StartProblem {
+  readonly message: string;
+  /** This process lacks a permission, which another account may have. */
+  readonly isDenied: boolean;
+}
+
 /** Why a start would fail, as far as that shows without plugins, sockets and the store; null if it does not. */
 export async function whyNoStart(loaded: Loaded): Promise<string | null> {
-  try {
-    refuseDuplicates(loaded.config);
-    tryFiles(filesOf(loaded));
-  } catch (error) {
-    return errorText(error);
-  }
-  return (await import('../../manage/dry-start.ts')).startProblem(loaded);
+  return (await problemsOf(startChecks(loaded))).at(0)?.message ?? null;
 }
 
 /** Like whyNoStart(), for `check`: packages and the files of plugins are examined too. */
-export async function whyNoFirstStart(loaded: Loaded): Promise<string | null> {
+export async function firstStartProblems(loaded: Loaded): Promise<StartProblem[]> {
   const [lacking] = packagesOf(loaded);
-  return lacking?.join(': ') ?? (await whyNoStart(loaded)) ?? inspectPlugins(loaded).then(() => null, errorText);
+  if (lacking !== undefined) return [{ message: lacking.join(': '), isDenied: false }];
+  return problemsOf([...startChecks(loaded), () => inspectPlugins(loaded)]);
+}
+
+function startChecks(loaded: Loaded): (() => unknown)[] {
+  return [
+    () => refuseDuplicates(loaded.config),
+    ...filesOf(loaded).map((file) => () => tryFiles([file])),
+    async () => (await import('../../manage/dry-start.ts')).tryStart(loaded),
+  ];
+}
+
+/** Goes on after a denied permission, which must not hide a mistake, and ends at any other problem. */
+async function problemsOf(checks: readonly (() => unknown)[]): Promise<StartProblem[]> {
+  const problems: StartProblem[] = [];
+  for (const check of checks) {
+    try {
+      await check();
+    } catch (error) {
+      problems.push({ message: reasonOf(error), isDenied: isPermissionError(error) });
+      if (!isPermissionError(error)) break;
+    }
+  }
+  return problems;
 }
 
 function tryFiles(files: readonly (readonly [string, string])[]): void {

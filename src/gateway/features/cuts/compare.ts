@@ -11,7 +11,8 @@ import type { CutJson } from '../../../admin/api/keeping.ts';
 import { Metrics } from '../../../base/metrics.ts';
 import { phrase } from '../../../base/text/phrases.ts';
 import type { Config } from '../../../config/config.ts';
-import { authOptions } from '../../options.ts';
+import { same } from '../../../config/reload.ts';
+import { changedAuthOptions } from '../../options.ts';
 import { buildPolicies } from '../../policies.ts';
 import { doubtsOf } from './doubts.ts';
 import { cutOf, namesOf } from './list.ts';
@@ -53,7 +54,11 @@ export async function compare(
   const { clock, current } = parts;
   const access = parts.access();
   const [was, is] = await Promise.all([current.config, next].map((config) => buildPolicies(config, new Metrics())));
-  const change = realms ? { preview: realms, abort() {} } : await access.prepare(authOptions(next, current.folder));
+  // What the store's move does to the accounts is said of the change that asks for it, and of the restart.
+  const movesStore = isRestart || !same(current.config.persistence, next.persistence);
+  const openFile = movesStore ? undefined : access.accounts?.path;
+  const options = changedAuthOptions(current.config, next, current.folder, openFile);
+  const change = realms ? { preview: realms, abort() {} } : await access.prepare(options);
   let pausedMs = performance.now();
   const pause = async (): Promise<void> => {
     if (performance.now() - pausedMs < SLICE_MS) return;

@@ -122,7 +122,7 @@ export class SiteFacts {
 
   private disk(): SiteReport['disk'] {
     const { metrics, current } = this.sources;
-    const store = storeView(metrics, current.config.persistence);
+    const store = storeView(metrics, current.started.config.persistence);
     if (store.enable !== true) return null;
     return {
       store_bytes: countOf(store.bytes) ?? 0,

@@ -147,8 +147,8 @@ export const PROXY_KEYS: Readonly<Record<string, string>> = {
   'viewer: read only. operator: also manage clients, messages and switches. admin: everything.':
     'viewer：只读。operator：还可操作客户端、消息和开关。admin：全部。',
   'Whether this user may log in.': '该用户是否可以登录。',
-  'How requests are authenticated. With basic and no user, root and the account of the gateway are admins, and other local accounts operators, but only while MQTT is open to them too. no_auth: all are admins.':
-    '请求的认证方式。使用 basic 且没有用户时，root 和网关自身的账户是管理员，本机其他账户是操作员，但仅限于 MQTT 也对他们开放时。no_auth：所有人都是管理员。',
+  'How requests are authenticated. With basic and no user, root and the account of the gateway are admins, and other local accounts viewers, but only while MQTT is open to them too. no_auth: all are admins.':
+    '请求的认证方式。使用 basic 且没有用户时，root 和网关自身的账户是管理员，本机其他账户是查看者，但仅限于 MQTT 也对他们开放时。no_auth：所有人都是管理员。',
   'Public key for verifying tokens, PEM.': '验证令牌的公钥，PEM。',
   'Largest request body. 0 = no limit.': '最大的请求体。0 = 不限。',
   'Memory for the last message of each topic, which operators can see. 0 = keep none.':

@@ -68,7 +68,7 @@ function Note({ users }: { readonly users: ReplyOf<'GET /users'> }) {
   if (users.data.length > 0) return null;
   return (
     <p class="note">
-      {t('No login: root and the account of the gateway are admins, and other accounts of this machine are operators.')}
+      {t('No login: root and the account of the gateway are admins, and other accounts of this machine are viewers.')}
     </p>
   );
 }
