@@ -1,11 +1,11 @@
-// The keys of NanoMQ's reference, 0.25.6, as paths; `*` is a name that users choose. Used by moving.ts.
+// The keys of NanoMQ's reference, 0.25.7, as paths; `*` is a name that users choose. Used by moving.ts.
 
 function below(path: string, keys: string): string[] {
   return keys.split(' ').map((key) => `${path}.${key}`);
 }
 
 const TLS = 'bind enable keyfile certfile cacertfile key_password verify_peer fail_if_no_peer_cert';
-const REQUEST = 'url method headers params';
+const REQUEST = 'enable url method headers params';
 
 export const NANOMQ_KEYS: readonly (readonly [title: string, keys: readonly string[]])[] = [
   ['system', ['system']],
@@ -20,7 +20,7 @@ export const NANOMQ_KEYS: readonly (readonly [title: string, keys: readonly stri
     'listeners',
     [
       ...below('listeners.tcp', 'bind enable'),
-      ...below('listeners.ssl', TLS),
+      ...below('listeners.ssl', `${TLS} peer_cert_as_username`),
       ...below('listeners.ws', 'bind enable'),
       ...below('listeners.wss', 'bind enable'),
     ],
@@ -35,7 +35,7 @@ export const NANOMQ_KEYS: readonly (readonly [title: string, keys: readonly stri
   ],
   [
     'http_server',
-    below('http_server', 'port ip_addr limit_conn max_body username password auth_type jwt.public.keyfile'),
+    below('http_server', 'port ip_addr limit_conn max_body users username password auth_type jwt.public.keyfile'),
   ],
   ['log', below('log', 'to level dir file uds_addr rotation.size rotation.count')],
   ['sqlite', below('sqlite', 'disk_cache_size mounted_file_path flush_mem_threshold resend_interval')],
@@ -48,6 +48,7 @@ export const NANOMQ_KEYS: readonly (readonly [title: string, keys: readonly stri
         'bridges.mqtt.*',
         'enable server proto_ver clientid username password keepalive backoff_max clean_start transparent retry_qos_0 no_local_v4 conn_properties will ssl tcp forwards subscription sub_properties max_parallel_processes max_send_queue_len max_recv_queue_len resend_interval resend_wait cancel_timeout hybrid_bridging hybrid_servers quic_keepalive quic_multi_stream',
       ),
+      ...below('bridges.mqtt.*', 'ssl.sni ssl.fail_if_no_peer_cert cache'),
       'bridges.mqtt.cache',
       'bridges.aws',
     ],

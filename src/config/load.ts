@@ -22,6 +22,7 @@ import { type Pass, withOrWithoutCommas } from './nanomq/commas.ts';
 import { applyNanomqEnvironment, nanomqFile, type Variables } from './nanomq/environment.ts';
 import { adaptNanomq } from './nanomq/nanomq.ts';
 import { refusedRules, withoutBlocks } from './nanomq/refused-rules.ts';
+import { withNamedUsers } from './nanomq/user-list.ts';
 import { overriddenWarnings } from './overridden.ts';
 import { applyOverrides } from './overrides.ts';
 import { ConfigError, fileError, KEPT_NAME, type Position, type Problem, syntaxError } from './problem.ts';
@@ -324,7 +325,8 @@ function oneTree(
   const text = typeof source === 'string' ? reader.main() : plainLines(source.text);
   const dialect = typeof source === 'string' ? extname(path).toLowerCase().slice(1) : source.dialect;
   if (dialect === 'toml') return parseToml(text, file);
-  return resolveTree(parseHocon(text, path, reader, warnings, commas, assembly), env, assembly);
+  const root = withNamedUsers(parseHocon(text, path, reader, warnings, commas, assembly), warnings);
+  return resolveTree(root, env, assembly);
 }
 
 /**
@@ -353,7 +355,7 @@ function wholeTree(
   if (isToml && names.length === 0) return parseToml(text, file);
   const root = isToml
     ? rawOf(parseToml(text, file, assembly))
-    : parseHocon(text, path, reader, warnings, commas, assembly);
+    : withNamedUsers(parseHocon(text, path, reader, warnings, commas, assembly), warnings);
   for (const name of names) {
     const dropIn = join(folder, name);
     const written = name === KEPT_NAME && kept !== undefined ? reader.given(dropIn, kept) : reader.dropIn(dropIn);

@@ -71,7 +71,7 @@ describe('bridges.nng', () => {
     [
       'a release that is not known',
       'bridges.nng.compat = 0.24',
-      '1:22 bridges.nng.compat: documented | "0.25.5" | "0.25.6" expected, not 0.24',
+      '1:22 bridges.nng.compat: documented | "0.25.5" | "0.25.6" | "0.25.7" expected, not 0.24',
     ],
     [
       'an unknown scheme',

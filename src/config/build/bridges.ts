@@ -61,7 +61,9 @@ type WillKeys = NonNullable<Effective<MqttKeys>['will']>;
 const DEFAULT_TLS: TlsClientConfig = { ...SYSTEM_TLS, verifyName: true, minVersion: 'TLSv1.2', ciphers: null };
 
 export function buildNng(root: CheckedRoot, sink: Sink): NngConfig {
-  const { compat, pub, sub, push, pull, pair, req, rep } = root.bridges.nng;
+  const { compat: named, pub, sub, push, pull, pair, req, rep } = root.bridges.nng;
+  // These two releases read and write frames alike.
+  const compat = named === '0.25.7' ? '0.25.6' : named;
   return {
     compat,
     pub: [...pub].map(([name, block]) => buildPub(name, block, compat, sink)),
@@ -445,7 +447,7 @@ function mqttTls(block: MqttKeys, kind: BrokerUrl['kind'] | null, sink: Sink): T
     keyPassword: ssl.key_password,
     verify: ssl.verify_peer,
     verifyName: ssl.verify_name,
-    serverName: ssl.servername,
+    serverName: ssl.servername ?? ssl.sni,
     minVersion: tlsVersion(ssl.min_version),
     ciphers: ssl.ciphers,
   };

@@ -1,12 +1,39 @@
 // Keeps a file for NanoMQ from letting in here what NanoMQ keeps out, or warns where it would. Pure: the input tree is
 // not modified. Source: the verdicts of NanoMQ in test/vectors/nanomq-auth.json.
 import { ACCESS, type Sink } from '../sink.ts';
-import { type BlockNode, blockAt, isNull, type Node, nodeAt, textAt, textNode, withNode } from '../text/node.ts';
-import { change, isOn } from './tidy.ts';
+import {
+  type BlockNode,
+  blockAt,
+  formatPath,
+  isNull,
+  type Node,
+  nodeAt,
+  textAt,
+  textNode,
+  withNode,
+} from '../text/node.ts';
+import { change, flagOf, isOn, membersAt } from './tidy.ts';
 
 /** NanoMQ reads only the first of these that a rule has; inside `and` and `or`, the order is another. */
 const CONDITIONS = ['ipaddr', 'ipaddrs', 'username', 'clientid', 'and', 'or'];
 const INNER_CONDITIONS = ['clientid', 'username', 'ipaddr', 'ipaddrs'];
+
+const SERVICE = ['auth', 'http_auth'];
+const REQUESTS = ['auth_req', 'super_req', 'acl_req'];
+
+/** Removes the requests that have `enable = false`. The service is switched off with the last of them. */
+export function withoutDisabledRequests(given: BlockNode, sink: Sink): BlockNode {
+  let tree = given;
+  for (const request of REQUESTS)
+    for (const [path, value] of membersAt(given, [...SERVICE, request, 'enable'])) {
+      const isEnabled = isNull(value) || flagOf(value);
+      if (isEnabled === null) sink.problem(value.at, formatPath(path), 'true or false expected');
+      tree = change(tree, isEnabled === false ? path.slice(0, -1) : path, () => null);
+      if (REQUESTS.every((name) => blockAt(tree, ...SERVICE, name) === null))
+        tree = withNode(tree, [...SERVICE, 'enable'], value);
+    }
+  return tree;
+}
 
 export function withNanomqAuth(given: BlockNode, sink: Sink): BlockNode {
   // NanoMQ fills in the Protocol Name of the CONNECT, in capitals.

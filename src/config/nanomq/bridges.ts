@@ -1,16 +1,22 @@
-// Rewrites NanoMQ's bridges.aws and the cache of its bridges as keys of bridges.mqtt. Pure: the input tree is not
-// modified. Source: NanoMQ's documentation of data bridges.
+// Rewrites NanoMQ's bridges.aws, the caches of its bridges and its other spellings as keys of bridges.mqtt. Pure: the
+// input tree is not modified. Source: NanoMQ's documentation of data bridges.
 import type { Sink } from '../sink.ts';
 import { nodeOf } from '../text/grow.ts';
-import { type BlockNode, blockAt, blockNode, formatPath, type Node, textAt, textNode, withNode } from '../text/node.ts';
-import { change, isOn } from './tidy.ts';
+import {
+  type BlockNode,
+  blockAt,
+  blockNode,
+  formatPath,
+  type Node,
+  nodeAt,
+  textAt,
+  textNode,
+  withNode,
+} from '../text/node.ts';
+import { change, flagOf, isOn, membersAt, withDefault } from './tidy.ts';
 
 /** NanoMQ's default for disk_cache_size, in messages. */
 export const CACHE_SIZE = 102_400;
-
-function withDefault(block: BlockNode, key: string, value: Node): BlockNode {
-  return block.fields.has(key) ? block : withNode(block, [key], value);
-}
 
 /** Each block of bridges.aws becomes a bridge with the preset aws-iot, named aws-<name> if its name is taken. */
 export function withAws(tree: BlockNode): BlockNode {
@@ -34,49 +40,68 @@ export function withAws(tree: BlockNode): BlockNode {
   return withNode(tree, ['bridges'], moved);
 }
 
-/**
- * The cache keeps up to disk_cache_size messages of each bridge on disk, beyond max_send_queue_len, and then drops the
- * oldest. It turns persistence on unless the file decides that elsewhere.
- */
-export function withCache(given: BlockNode, sink: Sink): BlockNode {
+type Path = readonly string[];
+
+const BRIDGES: Path = ['bridges', 'mqtt'];
+
+/** NanoMQ reads these keys in their right spelling too, and prefers that. */
+export function withInformationKeys(given: BlockNode): BlockNode {
   let tree = given;
-  for (const name of ['cache', 'sqlite']) {
-    const mqtt = blockAt(tree, 'bridges', 'mqtt');
-    const cache = blockAt(tree, 'bridges', 'mqtt', name);
-    if (mqtt === null || cache === null || cache.fields.has('server')) continue;
-    tree = change(tree, ['bridges', 'mqtt', name], () => null);
-    const size = cache.fields.get('disk_cache_size')?.value ?? nodeOf(CACHE_SIZE, cache.at);
-    if (!isOn(mqtt, name) || textAt(size) === '0' || mqtt.fields.size === 1) {
-      sink.needless(cache.at, `bridges.mqtt.${name}`);
-      continue;
+  for (const key of ['request_problem_information', 'request_response_information'])
+    for (const [path, value] of membersAt(given, [...BRIDGES, '*', 'conn_properties', key])) {
+      const ours = path.with(-1, key.replace('information', 'infomation'));
+      tree = withNode(
+        change(tree, path, () => null),
+        ours,
+        value,
+      );
     }
-    for (const [key, { at }] of cache.fields) {
-      if (!['enable', 'disk_cache_size', 'mounted_file_path'].includes(key))
-        sink.needless(at, `bridges.mqtt.${name}.${key}`);
-    }
-    for (const [bridge, { value }] of mqtt.fields) {
-      const path = ['bridges', 'mqtt', bridge, 'max_send_queue_len'];
-      const length = value.kind === 'block' ? value.fields.get('max_send_queue_len') : undefined;
-      if (length === undefined || blockAt(mqtt, bridge, 'queue')?.fields.has('max_count') === true) continue;
-      sink.warn(length.at, formatPath(path), `has no effect: bridges.mqtt.${name}.disk_cache_size limits the queue`);
-      tree = change(tree, path, () => null);
-    }
-    tree = change(tree, ['bridges', 'mqtt'], (member) => ({ at: member.at, value: withLimit(member.value, size) }));
-    tree = withStore(tree, cache);
-  }
   return tree;
 }
 
-function withLimit(mqtt: Node, size: Node): Node {
-  if (mqtt.kind !== 'block') return mqtt;
-  const fields = new Map(mqtt.fields);
-  for (const [name, { at, value }] of mqtt.fields) {
-    if (value.kind !== 'block') continue;
-    const queue = withDefault(blockAt(value, 'queue') ?? blockNode(size.at), 'max_count', size);
-    const limited = withDefault(queue, 'overflow', textNode('drop_oldest', size.at));
-    fields.set(name, { at, value: withNode(value, ['queue'], limited) });
+/**
+ * A cache keeps up to disk_cache_size messages of a bridge on disk, beyond max_send_queue_len, and then drops the
+ * oldest. It turns persistence on unless the file decides that elsewhere. A bridge's own replaces the shared one.
+ */
+export function withCache(given: BlockNode, sink: Sink): BlockNode {
+  const blocks = [...membersAt(given, [...BRIDGES, '*'])].map(([path]) => path);
+  const shared = blocks.filter((path) => ['cache', 'sqlite'].includes(path[2]) && !nodeAt(given, [...path, 'server']));
+  const bridges = blocks.filter((path) => !shared.includes(path));
+  const owners = bridges.filter((path) => blockAt(given, ...path, 'cache') !== null);
+  const others = bridges.filter((path) => !owners.includes(path));
+  const tree = shared.reduce((rest, path) => withCacheAt(rest, path, others, sink), given);
+  return owners.reduce((rest, path) => withCacheAt(rest, [...path, 'cache'], [path], sink), tree);
+}
+
+/** Replaces the cache at `path` with limits in these bridges. */
+function withCacheAt(given: BlockNode, path: Path, bridges: readonly Path[], sink: Sink): BlockNode {
+  const [cache, name] = [blockAt(given, ...path), formatPath(path)];
+  if (cache === null) return given;
+  let tree = change(given, path, () => null);
+  const size = nodeAt(cache, ['disk_cache_size']) ?? nodeOf(CACHE_SIZE, cache.at);
+  if (flagOf(nodeAt(cache, ['enable'])) === false || textAt(size) === '0' || bridges.length === 0) {
+    sink.needless(cache.at, name);
+    return tree;
   }
-  return { ...mqtt, fields };
+  for (const [key, { at }] of cache.fields)
+    if (!['enable', 'disk_cache_size', 'mounted_file_path'].includes(key)) sink.needless(at, `${name}.${key}`);
+  for (const bridge of bridges) {
+    const queue = blockAt(tree, ...bridge, 'queue') ?? blockNode(size.at);
+    const lengthKey = [...bridge, 'max_send_queue_len'];
+    const length = blockAt(tree, ...bridge)?.fields.get('max_send_queue_len');
+    if (length !== undefined && !queue.fields.has('max_count')) {
+      sink.warn(length.at, formatPath(lengthKey), `has no effect: ${name}.disk_cache_size limits the queue`);
+      tree = change(tree, lengthKey, () => null);
+    }
+    // Not withNode() on the whole tree: that would give the bridge the position of the size.
+    const limited = withNode(blockAt(tree, ...bridge) ?? cache, ['queue'], withLimit(queue, size));
+    tree = change(tree, bridge, ({ at }) => ({ at, value: limited }));
+  }
+  return withStore(tree, cache);
+}
+
+function withLimit(queue: BlockNode, size: Node): BlockNode {
+  return withDefault(withDefault(queue, 'max_count', size), 'overflow', textNode('drop_oldest', size.at));
 }
 
 function withStore(tree: BlockNode, cache: BlockNode): BlockNode {

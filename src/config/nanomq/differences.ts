@@ -3,7 +3,7 @@
 import type { Sink } from '../sink.ts';
 import { type BlockNode, blockAt, formatPath, type Node, nodeAt, textAt } from '../text/node.ts';
 import { parseSize } from '../values.ts';
-import { isOn } from './tidy.ts';
+import { flagOf, isOn, membersAt } from './tidy.ts';
 
 interface Difference {
   /** Dotted paths; * stands for every key of a block. */
@@ -16,7 +16,7 @@ interface Difference {
 /** The values of NanoMQ's shipped file, which no client reaches. */
 const SHIPPED = { packetBytes: 256 * 1024 * 1024, window: 2048 } as const;
 
-const isTrue = (node: Node | undefined): boolean => node !== undefined && /^(?:true|on|yes|1)$/i.test(textAt(node));
+const isTrue = (node: Node | undefined): boolean => flagOf(node) === true;
 const isBelow = (value: number | null, limit: number): boolean => value !== null && value > 0 && value < limit;
 
 const DIFFERENCES: readonly Difference[] = [
@@ -41,6 +41,16 @@ const DIFFERENCES: readonly Difference[] = [
     keys: ['listeners.ws.enable', 'listeners.wss.enable'],
     applies: (value) => !isTrue(value),
     text: 'NanoMQ opens this listener all the same; here it stays closed',
+  },
+  {
+    keys: ['listeners.*.mount_point', 'listeners.*.*.mount_point'],
+    applies: (value) => /[^/]$/.test(textAt(value)),
+    text: 'NanoMQ puts a / between this and the topic; here you write it yourself, as in "tenant/"',
+  },
+  {
+    keys: ['bridges.mqtt.*.max_send_queue_len'],
+    applies: (value) => textAt(value) === '0',
+    text: 'NanoMQ then queues nothing in memory; here 0 means no limit',
   },
   {
     keys: ['auth.allow_anonymous'],
@@ -76,16 +86,4 @@ export function warnOfDifferences(tree: BlockNode, sink: Sink): void {
     for (const key of keys)
       for (const [path, value, block] of membersAt(tree, key.split('.')))
         if (applies(value, block)) sink.warn(value.at, formatPath(path), text);
-}
-
-function* membersAt(
-  block: BlockNode,
-  [name, ...rest]: readonly string[],
-  above: readonly string[] = [],
-): Generator<[path: string[], value: Node, block: BlockNode]> {
-  for (const [key, { value }] of block.fields) {
-    if (name !== '*' && name !== key) continue;
-    if (rest.length === 0) yield [[...above, key], value, block];
-    else if (value.kind === 'block') yield* membersAt(value, rest, [...above, key]);
-  }
 }

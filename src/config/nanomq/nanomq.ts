@@ -1,6 +1,6 @@
 // SEAM of config/nanomq/: rewrites NanoMQ's notation before the schema reads the tree. Applied to every file, so a
 // nanomq.conf works unchanged. Settings that cannot be carried over get a warning with their line; keys that simply
-// have no effect are `ignored` rows of the schema. Sources: NanoMQ 0.25.6, its documentation and example.
+// have no effect are `ignored` rows of the schema. Sources: NanoMQ 0.25.7, its documentation and example.
 
 import { basename } from 'node:path';
 import { formatSize } from '../../base/text/units.ts';
@@ -9,11 +9,12 @@ import { ACCESS, Sink } from '../sink.ts';
 import { put } from '../text/grow.ts';
 import { type BlockNode, blockAt, blockNode, formatPath, joinPath, type Member, nodeAt, textAt } from '../text/node.ts';
 import { parseSize } from '../values.ts';
-import { withNanomqAuth } from './auth.ts';
-import { CACHE_SIZE, withAws, withCache } from './bridges.ts';
+import { withNanomqAuth, withoutDisabledRequests } from './auth.ts';
+import { CACHE_SIZE, withAws, withCache, withInformationKeys } from './bridges.ts';
 import { databaseBlocksOf, withDatabases } from './databases.ts';
 import { warnOfDifferences } from './differences.ts';
-import { change, isOn, withoutEmpty } from './tidy.ts';
+import { withNanomqListeners, withoutBareWss } from './listeners.ts';
+import { change, isOn, membersAt, withoutEmpty } from './tidy.ts';
 import { adaptFirstForm } from './v014.ts';
 
 /** The maximum MQTT packet size. */
@@ -36,8 +37,10 @@ export function adaptNanomq(given: BlockNode, sink: Sink, defaults = false): Blo
   });
   tree = withoutCacheSize(withHttp(withDatabases(tree, sink), sink), sink);
   tree = withCache(dropValues(tree, ['bridges', 'mqtt'], sink), sink);
+  tree = withoutDisabledRequests(withNanomqListeners(withInformationKeys(tree), sink), sink);
+  refusePkcs11(tree, sink);
   if (!defaults && !isNanomq) return tree;
-  tree = withoutBareWills(withoutBareTls(tree, sink), sink);
+  tree = withoutBareWss(withoutBareWills(withoutBareTls(tree, sink), sink), sink);
   warnOfDifferences(tree, sink);
   return withDefaults(withNanomqAuth(tree, sink), sink, defaults);
 }
@@ -64,6 +67,14 @@ function withoutCacheSize(tree: BlockNode, sink: Sink): BlockNode {
   else if (length && count > 0 && count < CACHE_SIZE)
     sink.warn(length.at, 'mqtt.max_mqueue_len', `with sqlite, NanoMQ stores messages beyond this limit; here ${here}`);
   return change(tree, ['sqlite', 'disk_cache_size'], () => null);
+}
+
+/** NanoMQ takes the URI of a hardware token in place of a file. */
+function refusePkcs11(tree: BlockNode, sink: Sink): void {
+  for (const keys of ['listeners.*.*', 'listeners.*.*.*', 'bridges.mqtt.*.ssl.*'])
+    for (const [path, value] of membersAt(tree, keys.split('.')))
+      if (path.at(-1)?.endsWith('file') && /^pkcs11:/i.test(textAt(value)))
+        sink.problem(value.at, formatPath(path), 'PKCS#11 is not supported; name a PEM file');
 }
 
 /** NanoMQ ignores http_server.tls, so its files may have that block without a certificate. */

@@ -1,6 +1,6 @@
 // Normalises NanoMQ's notations for "not set" and its alternative names. Tree transformations for nanomq.ts. Pure: the
 // input tree is not modified.
-import { type BlockNode, blockAt, type Member, type Node, textAt } from '../text/node.ts';
+import { type BlockNode, blockAt, type Member, type Node, nodeAt, textAt, withNode } from '../text/node.ts';
 
 /**
  * The tree with one member changed, or removed if `edit` returns null; `*` matches every block at that level. Shared
@@ -31,15 +31,38 @@ function within(node: Node, path: readonly string[], edit: (member: Member) => M
   return items.every((item, i) => item === node.items[i]) ? node : { ...node, items };
 }
 
+/** The members at a path in which `*` stands for every key of a block. */
+export function* membersAt(
+  block: BlockNode,
+  [name, ...rest]: readonly string[],
+  above: readonly string[] = [],
+): Generator<[path: string[], value: Node, block: BlockNode]> {
+  for (const [key, { value }] of block.fields) {
+    if (name !== '*' && name !== key) continue;
+    if (rest.length === 0) yield [[...above, key], value, block];
+    else if (value.kind === 'block') yield* membersAt(value, rest, [...above, key]);
+  }
+}
+
+export function withDefault(block: BlockNode, key: string, value: Node): BlockNode {
+  return block.fields.has(key) ? block : withNode(block, [key], value);
+}
+
+/** Null if the value is absent, or not a flag. */
+export function flagOf(node: Node | undefined): boolean | null {
+  const text = node === undefined ? '' : textAt(node);
+  return /^(?:true|on|yes|1)$/i.test(text) ? true : /^(?:false|off|no|0)$/i.test(text) ? false : null;
+}
+
 /** Whether the block is present and not disabled. */
 export function isOn(tree: BlockNode, key: string): boolean {
-  return blockAt(tree, key) !== null && !/^(?:false|off|no|0)$/i.test(textAt(tree, key, 'enable'));
+  return blockAt(tree, key) !== null && flagOf(nodeAt(tree, [key, 'enable'])) !== false;
 }
 
 /** Optional keys that files often set to "". */
 const OPTIONAL: readonly (readonly string[])[] = [
   ...['clientid', 'username', 'password'].map((key) => ['bridges', 'mqtt', '*', key]),
-  ...['keyfile', 'certfile', 'cacertfile', 'key_password'].map((key) => ['bridges', 'mqtt', '*', 'ssl', key]),
+  ...['keyfile', 'certfile', 'cacertfile', 'key_password', 'sni'].map((key) => ['bridges', 'mqtt', '*', 'ssl', key]),
   ...['content_type', 'response_topic', 'correlation_data'].map((key) => [
     'bridges',
     'mqtt',

@@ -551,7 +551,7 @@ function bind(fallback: string, path: boolean) {
 
 /** Keys that NanoMQ's files have in a block `ssl`. */
 export const NANOMQ_SSL = {
-  sni: ignored('has no effect: a bridge sends the name in ssl.servername, or else that of its server', 'text'),
+  sni: ignored('has no effect on a listener: its clients choose the name', 'text'),
   encrypt_method: ignored('has no effect: an encrypted key needs only key_password', 'text'),
   encrypted_key: ignored('has no effect: an encrypted key needs only key_password', 'text'),
 };

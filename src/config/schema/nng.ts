@@ -240,7 +240,7 @@ const TLS = {
 const NNG_COMMON = {
   enable: flag({
     default: null,
-    text: 'Whether the bridge runs. Absent = off (with compat 0.25.5 or 0.25.6: on).',
+    text: 'Whether the bridge runs. Absent = off (on if compat names a release).',
     example: true,
     when: ALWAYS,
     access: OPENS,
@@ -609,7 +609,7 @@ export const NNG_REP = block(
 
 export const NNG = block(
   {
-    compat: word(['documented', '0.25.5', '0.25.6'], {
+    compat: word(['documented', '0.25.5', '0.25.6', '0.25.7'], {
       default: 'documented',
       text: "Which behaviour to follow where they differ: NanoMQ's documentation, or one of its releases.",
       when: ALWAYS,

@@ -51,6 +51,7 @@ export const NOT_COMPARED: readonly (readonly [RegExp, string])[] = [
   ],
   [/pool_size|max_recv_queue_len/, 'only the speed changes'],
   [/^bridges\.nng\./, 'their differences are chosen with bridges.nng.compat, which has tests of its own'],
+  [/peer_cert_as_username|_req\.enable|^http_server\.users/, 'newer than the recorded build; see nanomq-keys.test.ts'],
   [/^preset\./, 'NanoMQ 0.25.5 delivered nothing to a preset session in this set-up'],
   [/^sqlite\.|\.cache$|^bridges\.aws$|^rules$|jwt/, 'needs an option that the recorded build of NanoMQ lacks'],
   [/^webhook\.enable|^bridges\.mqtt\.<name>\.(enable|transparent|ssl|tcp|hybrid)/, 'no scene'],

@@ -4,8 +4,8 @@
 export const BRIDGE_KEYS: Readonly<Record<string, string>> = {
   "Which behaviour to follow where they differ: NanoMQ's documentation, or one of its releases.":
     '行为不同时遵循哪一个：NanoMQ 的文档，或其某个版本。',
-  'Whether the bridge runs. Absent = off (with compat 0.25.5 or 0.25.6: on).':
-    '桥接是否运行。未设置 = 停用（compat 为 0.25.5 或 0.25.6 时：启用）。',
+  'Whether the bridge runs. Absent = off (on if compat names a release).':
+    '桥接是否运行。未设置 = 停用（compat 指定了某个版本时：启用）。',
   'Defaults that suit a known peer: URL, mode, frame, trace, overflow, spool and qos.':
     '适合已知对端的默认值：URL、mode、frame、trace、overflow、spool 和 qos。',
   'listen: wait for peers. dial: connect to a peer and keep retrying.': 'listen：等待对端。dial：连接对端并不断重试。',
@@ -24,6 +24,7 @@ export const BRIDGE_KEYS: Readonly<Record<string, string>> = {
   'Private key of the client certificate, PEM: a file, or the text itself, which is then shown as "***".':
     '客户端证书的私钥，PEM：文件，或文本本身（显示为 "***"）。',
   'Verify the certificate and name of the server.': '验证服务器的证书和名称。',
+  "NanoMQ's name for servername.": 'servername 在 NanoMQ 中的名称。',
   'Server name to request (SNI) and to verify. Absent = the host of the address.':
     '请求（SNI）并验证的服务器名。未设置 = 地址中的主机名。',
   'With verify: whether the certificate must match that name. false = any certificate from a trusted authority is accepted.':
