@@ -3,7 +3,7 @@
 // This file has all that the API may see of a gateway; gateway/manage/console.ts supplies it. People read these values,
 // so a secret in them must be masked as "***".
 
-import type { RuleSample, RuleStatus, RuleTrial, SilentTopic } from '../addons/rules/rules.ts';
+import type { RuleSample, RuleStatus, RuleTrial, SilentTopic, TopicAlarm } from '../addons/rules/rules.ts';
 import type { SparkplugAccess } from '../addons/sparkplug/sparkplug.ts';
 import type { RealmView } from '../auth/auth.ts';
 import type { Clock } from '../base/clock.ts';
@@ -119,6 +119,8 @@ export interface RuleControl {
   remove(name: string, keep?: boolean, caution?: Caution): Promise<ChangeResult>;
   /** The topics that a rule has reported as silent; null if there is no such rule. */
   silent(name: string): Iterable<SilentTopic> | null;
+  /** The raised and the waiting alarms of a rule with `for`; null if there is no such rule. */
+  alarms(name: string): Iterable<TopicAlarm> | null;
   /** Stops watching a topic until its next message; false if the rule does not watch it. */
   forget(name: string, topic: string): boolean;
   test(
@@ -175,6 +177,8 @@ export interface ConfigControl {
   accessWarnings?(): { readonly key: string; readonly message: string }[];
   /** The file that kept changes are written to; null or absent where nothing can be kept. */
   keptFile?(): string | null;
+  /** The keys for which the kept changes override the files, including those that were reset. */
+  keptKeys?(): string[][];
   /** Validates values like set() without applying them; absent if unsupported. */
   check?(values: ReadonlyMap<string, string | number | boolean>, by?: Author): ChangeResult | Promise<ChangeResult>;
   /** All keys; absent if the schema is not available. */

@@ -62,6 +62,7 @@ export const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   'ctl rule show': ['tidegate ctl rule show hot'],
   'ctl rule put': ['tidegate ctl rule put hot hot.json --keep'],
   'ctl rule silent': ['tidegate ctl rule silent quiet'],
+  'ctl rule alarms': ['tidegate ctl rule alarms open'],
   'ctl rule forget': ['tidegate ctl rule forget quiet sensor/k1/heat'],
   'ctl rule remove': ['tidegate ctl rule remove hot'],
   'ctl rule test': [

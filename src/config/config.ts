@@ -204,8 +204,12 @@ export interface Loaded {
     /** Set if it lacks its plugins, which only a start loads: the overrides that keep a later configuration closed. */
     readonly closing?: (next: Tree) => string[];
   };
-  /** The kept values that no lock covers, and whether the files have their keys too. */
-  readonly keptKeys?: readonly { readonly path: readonly string[]; readonly isInFiles: boolean }[];
+  /** The kept keys that no lock covers, whether they are null, and whether the files have them too. */
+  readonly keptKeys?: readonly {
+    readonly path: readonly string[];
+    readonly isReset: boolean;
+    readonly isInFiles: boolean;
+  }[];
   /** The kept keys that are ignored, because remote_changes.locked covers them. */
   readonly lockedOut?: readonly (readonly string[])[];
   readonly snapshot?: DiskSnapshot;

@@ -272,9 +272,11 @@ function settleKept(
   const judged = new Set(rulings.flatMap((ruling) => ruling.leaves));
   const unlocked = leaves.filter((leaf) => !judged.has(leaf));
   warnings.push(...overriddenWarnings(unlocked, sides), ...bypassWarnings(unlocked, locks));
-  const keptKeys = unlocked.flatMap(({ path, node }) =>
-    isNull(node) ? [] : { path, isInFiles: nodeAt(files, path) !== undefined },
-  );
+  const keptKeys = unlocked.map(({ path, node }) => ({
+    path,
+    isReset: isNull(node),
+    isInFiles: nodeAt(files, path) !== undefined,
+  }));
   if (rulings.length === 0) return { tree: whole, keptKeys };
   const build = (paths: readonly Path[]): Config | null =>
     unlessInvalid(() => checkTree(complete(without(paths), new Sink()), env, new Sink()).config);

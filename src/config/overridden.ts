@@ -26,9 +26,11 @@ export function overriddenWarnings(leaves: readonly KeptLeaf[], { files, kept }:
 /** A deleted line leaves no trace in the files, so only a reload can tell that a kept value outlives it. */
 export function outlivedWarnings({ keptKeys: before = [] }: Loaded, { keptKeys = [], file }: Loaded): Problem[] {
   const wereInFiles = new Set(before.flatMap(({ path, isInFiles }) => (isInFiles ? formatPath(path) : [])));
-  return keptKeys.flatMap(({ path, isInFiles }) => {
+  return keptKeys.flatMap(({ path, isReset, isInFiles }) => {
     const key = formatPath(path);
     const message = `is gone from your files, but a kept change still sets it; ${unsetCommand([path])} removes that`;
-    return !isInFiles && wereInFiles.has(key) ? { at: { file: file ?? '', line: 0, column: 0 }, key, message } : [];
+    return !isReset && !isInFiles && wereInFiles.has(key)
+      ? { at: { file: file ?? '', line: 0, column: 0 }, key, message }
+      : [];
   });
 }

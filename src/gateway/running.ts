@@ -191,6 +191,7 @@ export class RunningConfig implements Editor {
       confirm: async (caution) => (await this.loadChanges()).confirm(caution),
       revert: async (caution) => (await this.loadChanges()).revert(caution),
       keptFile: () => this.keptFile,
+      keptKeys: () => (this.revision.beforeEdits.keptKeys ?? []).map(({ path }) => [...path]),
       trialStatus: () => this.trialStatus(),
       unsettled: () => this.unsettled(),
       accessWarnings: () =>
@@ -241,7 +242,7 @@ export class RunningConfig implements Editor {
       usersRemoved,
       usersChanged,
       clientsDropped: Math.max(effects.clientsDropped, effects.disconnects.size),
-      needRestart: diffConfig(this.started, next.effective).flatMap((change) => (change.restart ? nameOf(change) : [])),
+      needRestart: restartsBetween(this.started, next.effective),
       failed: (dryRun ? [] : lifecycle().pending()).map(({ part }) => part),
     };
     if (!dryRun) {
@@ -252,7 +253,9 @@ export class RunningConfig implements Editor {
     const disconnects = [...effects.disconnects]
       .slice(0, NAMED_CLIENTS)
       .map(([clientId, reason]) => ({ clientId, reason }));
-    return { ok: true, report: { ...report, disconnects, warnings, ...isDry } };
+    const newNeedRestart = restartsBetween(before, next.effective).filter((name) => report.needRestart.includes(name));
+    const isWaiting: JsonObject = newNeedRestart.length === 0 ? {} : { newNeedRestart };
+    return { ok: true, report: { ...report, ...isWaiting, disconnects, warnings, ...isDry } };
   }
 
   /** Turns an error into the result of a refused change. A refused reload is also logged and counted. */
@@ -356,6 +359,11 @@ function warningsOf(
     return { at: { file: beforeEdits.file ?? 'configuration', line: 0, column: 0 }, key, message };
   });
   return [...effective.warnings, ...outlivedWarnings(before, beforeEdits), ...unkept];
+}
+
+/** The parts whose differences require a restart. */
+function restartsBetween(before: Loaded, after: Loaded): string[] {
+  return diffConfig(before, after).flatMap((change) => (change.restart ? nameOf(change) : []));
 }
 
 function nameOf({ part, name }: Change): string {

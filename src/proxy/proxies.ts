@@ -8,6 +8,7 @@ import { DatagramEntrance } from './datagrams.ts';
 import { Entrance, type EntranceContext } from './entrance.ts';
 import { PROXY_METRICS } from './metrics.ts';
 import type { ProxyOptions, ProxyParts, UpstreamOptions, UpstreamView } from './proxy.ts';
+import { makeRules } from './rules.ts';
 import { Pool } from './upstream/pool.ts';
 
 export interface ProxiesOptions {
@@ -119,6 +120,14 @@ export class Proxies {
 
   upstreams(): UpstreamView[] {
     return [...this.pools.values()].map((pool) => pool.view());
+  }
+
+  /** The connected clients of a proxy that these options would refuse when they connect again. */
+  refusedBy(options: ProxyOptions): string[] {
+    const entrance = this.entrances.get(options.name);
+    if (!(entrance instanceof Entrance)) return [];
+    const rules = makeRules(options, this.parts.env);
+    return entrance.served().flatMap((relay) => relay.refusedBy(rules) ?? []);
   }
 
   /** Ends one session of a proxy, so that its client connects again under the present rules. */

@@ -81,6 +81,13 @@ export class Relay {
     return this.state === 'local' || this.session?.isAccepted === true;
   }
 
+  /** The name of this client if those rules would refuse it, as far as their lists and routes tell; otherwise null. */
+  refusedBy(rules: ProxyRules): string | null {
+    if (!this.rules.options.preread || !rules.options.preread) return null;
+    const verdict = judgeForeign(rules, { ...this.facts });
+    return 'refused' in verdict || verdict.upstream === null ? this.facts.clientId || this.client.remote : null;
+  }
+
   start(): void {
     const { client } = this;
     const { options } = this.rules;

@@ -33,6 +33,11 @@ export interface RegistryParts extends QueueParts {
   deadLettersOf(queue: MessageQueue): MessageQueue;
 }
 
+/** The receiver may hold its packet id. */
+function isOpenExchange({ qos, state }: Entry): boolean {
+  return qos === 2 && state !== 'queued';
+}
+
 export class MessageQueue extends QueueContents implements SessionQueue {
   declare readonly parts: RegistryParts;
   deadLetters: MessageQueue | null = null;
@@ -422,8 +427,22 @@ export class MessageQueue extends QueueContents implements SessionQueue {
     const resume = this.consumer?.suspend?.();
     // Entries sent before a restart have to be read first.
     while (this.lanes.some((lane) => lane.spilledSent > 0)) await this.nextPage();
-    const count = this.purge('purged', (entry) => entry.qos === 2 && entry.state !== 'queued');
+    const count = this.purge('purged', isOpenExchange);
     resume?.();
+    return count;
+  }
+
+  async keptByPurge(): Promise<number> {
+    const { consumer } = this;
+    let count = consumer?.suspend === undefined ? this.taken : [...consumer.held()].filter(isOpenExchange).length;
+    for (const lane of [...this.lanes]) {
+      // What has been sent comes first.
+      let left = lane.returned.length + lane.spilledSent;
+      for await (const entry of left === 0 ? [] : lane.browse(null)) {
+        if (isOpenExchange(entry)) count++;
+        if (--left === 0) break;
+      }
+    }
     return count;
   }
 

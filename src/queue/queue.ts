@@ -384,6 +384,8 @@ export interface Queue {
    * QoS 2 whose packet ids an absent peer still holds.
    */
   purgeUnsent(): Promise<number>;
+  /** How many entries purgeUnsent() would leave now. */
+  keptByPurge(): Promise<number>;
   /**
    * Moves the entries that are waiting now, or in flight with a dispatcher, to the end of another queue, as new ones,
    * in portions. They keep their age, except dead letters. Stops when that queue is full. Resolves to the number moved.

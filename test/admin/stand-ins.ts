@@ -341,6 +341,7 @@ export const NO_RULES: RuleControl = {
   put: async () => ({ ok: true }),
   remove: async () => ({ ok: false, why: 'missing' }),
   silent: () => null,
+  alarms: () => null,
   forget: () => false,
   test: async () => ({ ok: false, problems: [] }),
   watch: async () => ({ ok: true, results: [] }),

@@ -61,7 +61,7 @@ describe('tidegate init', () => {
     expect(out).toContain(`in ${file}: clientid, topics`);
     const io = fakeIo();
     expect(await check({ config: file }, io, { env: {}, cwd: folder })).toBe(0);
-    expect(io.stderr.text()).toBe('');
+    expect(io.stderr.text()).toMatch(/^.*\(note\).*\n$/);
   });
 
   it('accepts the address of a central broker, and refuses other arguments', async () => {

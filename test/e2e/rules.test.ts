@@ -459,6 +459,20 @@ describe('rules by REST and ctl', () => {
     for (const payload of [...payloads, '[7]']) await client.publishAsync('s/k', payload, { qos: 1 });
     expect(await ctl('rule', 'list')).toMatch(/SERIES +LATE +NO TIME.*\nm .* late 1 +1 +1 +1 /);
   });
+  test('ctl lists the raised and the waiting alarms, forgets one, and warns when their rule is removed', async () => {
+    const rule = (name: string, wait: string): string =>
+      `rules.${name} { from = "${name}/+", where = "payload == 1", for = ${wait}, to = alarm }`;
+    await begin(`${rule('door', '1ms')}\n${rule('lid', '1h')}`);
+    const { client } = await listener('alarm');
+    for (const topic of ['door/a', 'door/b', 'lid/c']) await client.publishAsync(topic, '1', { qos: 1 });
+    await expect.poll(() => ctl('rule', 'alarms', 'door')).toMatch(/\ndoor\/a +raised +20.*\ndoor\/b +raised +20/);
+    expect(await ctl('rule', 'alarms', 'lid')).toMatch(/^TOPIC +STATE +TRUE SINCE +DUE\nlid\/c +waiting +20\S+ +20/);
+    expect(await ctl('rule', 'forget', 'door', 'door/a')).toBe('forgotten\n');
+    expect(await ctl('rule', 'alarms', 'door')).not.toContain('door/a');
+    expect(await call('GET', '/rules/none/alarms')).toMatchObject({ status: 404, body: { error: 'rule' } });
+    expect(await ctl('rule', 'remove', 'lid')).not.toContain('warning');
+    expect(await ctl('rule', 'remove', 'door')).toContain('warning: the rule door has raised alarms (1 in all)');
+  });
   test('ctl lists the silent topics and forgets one, and the rule can be sent back as it was read', async () => {
     await begin('rules.quiet { from = ["a/b c/%", "d"], silent_for = 1ms, to = alarm }');
     await expect.poll(() => ctl('rule', 'list')).toMatch(/SILENT[\s\S]* 2 of 2/);

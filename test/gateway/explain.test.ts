@@ -1,5 +1,6 @@
 // `ctl explain` for client ids and offline clients.
 import { afterEach, expect, it } from 'vitest';
+import type { Config } from '../../src/config/config.ts';
 import { explainer } from '../../src/gateway/manage/explain.ts';
 import { build, Folder, line7 } from '../auth/support.ts';
 import { openRoom, type Room } from '../broker/room.ts';
@@ -13,6 +14,7 @@ afterEach(async () => {
 
 const KEEP = { cleanStart: false, expiry: 3600 } as const;
 const password = Buffer.from('p');
+const ownedBy = (sessionOwner: Config['auth']['sessionOwner']) => () => ({ auth: { sessionOwner } }) as Config;
 
 it('explain reports the owner of a client id, and checks an offline client by its last identity', async () => {
   folder = new Folder();
@@ -25,7 +27,7 @@ it('explain reports the owner of a client id, and checks an offline client by it
   const control = await build({ allowAnonymous: true, listeners });
   room = await openRoom({ control });
   await (await room.client('x', { ...KEEP, username: 'alice', password, listener: 'tcp.a' })).drop();
-  const explain = explainer(room.broker, control, () => 'user');
+  const explain = explainer(room.broker, control, ownedBy('user'));
   const ask = (action: 'connect' | 'publish', username: string | null, listener: string, topic = '') =>
     explain({ clientId: 'x', username, remoteAddress: '', listener, action, topic });
   expect(ask('connect', 'alice', 'tcp.a').allowed).toBe(true);
@@ -36,7 +38,7 @@ it('explain reports the owner of a client id, and checks an offline client by it
     rule: `${acl}:2: topic readwrite a/#`,
   });
   expect(ask('publish', 'alice', 'tcp.a', 'b').allowed).toBe(false);
-  const open = explainer(room.broker, control, () => 'client_id');
+  const open = explainer(room.broker, control, ownedBy('client_id'));
   expect(
     open({ clientId: 'x', username: 'bob', remoteAddress: '', listener: 'tcp.a', action: 'connect', topic: '' }),
   ).toMatchObject({ allowed: true });

@@ -25,6 +25,15 @@ const LOOKED_AT_ROWS = 200_000;
 /** Bytes of payloads, topics and properties in one answer. */
 const ANSWER_BYTES = 8 << 20;
 const SERIES_TOPICS = 10;
+/** The query for a topic takes as long as reading this many rows. */
+const TOPIC_ROWS = 20;
+
+interface TopicSeries {
+  readonly topic: string;
+  readonly points: Point[];
+  /** Not all messages were looked at. */
+  readonly cut: boolean;
+}
 
 export class Recordings {
   private readonly db: Database;
@@ -114,10 +123,19 @@ export class Recordings {
     return { rows, more };
   }
 
-  series({ filter, field, from, to, points }: SeriesQuery): { topic: string; points: Point[]; cut: boolean }[] {
-    const found: [number, string][] = [];
-    this.walkTopics(filter, '', (id, name) => found.push([id, name]) < SERIES_TOPICS);
-    return found.map(([id, topic]) => ({ topic, ...this.line(id, field, from, to, points) }));
+  /** The first topics that have numbers. If those are few, topics without any fill the list. */
+  series({ filter, field, from, to, points: steps }: SeriesQuery): TopicSeries[] {
+    const [drawn, empty]: TopicSeries[][] = [[], []];
+    let rowsLeft = SERIES_TOPICS * LOOKED_AT_ROWS;
+    this.walkTopics(filter, '', (id, topic) => {
+      const { points, looked } = this.line(id, field, from, to, steps);
+      const list = points.length > 0 ? drawn : empty;
+      if (list.length < SERIES_TOPICS) list.push({ topic, points, cut: looked >= LOOKED_AT_ROWS });
+      rowsLeft -= Math.max(looked, TOPIC_ROWS);
+      return drawn.length < SERIES_TOPICS && rowsLeft > 0;
+    });
+    const isCut = rowsLeft <= 0 && drawn.length < SERIES_TOPICS;
+    return [...drawn, ...empty].slice(0, SERIES_TOPICS).map((one) => (isCut ? { ...one, cut: true } : one));
   }
 
   sizes(bytes: number): Sizes {
@@ -189,7 +207,7 @@ export class Recordings {
     from: number,
     to: number,
     steps: number,
-  ): { points: Point[]; cut: boolean } {
+  ): { points: Point[]; looked: number } {
     const wanted = [topicId];
     const width = Math.max(1, (to - from) / steps);
     const points = new Map<number, { count: number; min: number; max: number; sum: number; last: number }>();
@@ -216,7 +234,7 @@ export class Recordings {
     const made = [...points].map(([step, { count, min, max, sum, last }]) => {
       return { time: Math.round(from + (step + 0.5) * width), count, min, max, mean: sum / count, last };
     });
-    return { points: made, cut: looked >= LOOKED_AT_ROWS };
+    return { points: made, looked };
   }
 }
 

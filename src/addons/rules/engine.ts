@@ -8,6 +8,7 @@ import type { Ledger } from '../../base/flow/ledger.ts';
 import type { Turn } from '../../base/flow/turn.ts';
 import { type Log, limitLog } from '../../base/log/log.ts';
 import type { Metrics } from '../../base/metrics.ts';
+import { phrase } from '../../base/text/phrases.ts';
 import type { Broker, MessageTimes } from '../../broker/broker.ts';
 import { kindOfRule, type RuleKindName } from '../../config/schema/rules.ts';
 import type { Publication } from '../../mqtt/message.ts';
@@ -28,7 +29,9 @@ import type {
   RuleTargets,
   RuleTrial,
   SilentTopic,
+  TopicAlarm,
 } from './rules.ts';
+import { succeeds } from './succession.ts';
 import { watchRule } from './trial.ts';
 
 const WARN_EVERY_MS = 1000;
@@ -151,6 +154,26 @@ export class Rules extends RuleChecker {
   silent(name: string): Iterable<SilentTopic> | null {
     const rule = this.running.get(name);
     return rule === undefined ? null : (rule.kind?.silent?.() ?? []);
+  }
+
+  /** null if there is no such rule. */
+  alarms(name: string): Iterable<TopicAlarm> | null {
+    const rule = this.running.get(name);
+    return rule === undefined ? null : (rule.kind?.alarms?.() ?? []);
+  }
+
+  /** A warning for each rule with raised alarms that none of these rules would continue. */
+  abandonedAlarms(rules: readonly RuleOptions[]): string[] {
+    return [...this.running].flatMap(([name, running]) => {
+      const { options } = running;
+      const continues = (rule: RuleOptions): boolean =>
+        kindOfRule(rule) === kindOfRule(options) &&
+        (rule.name === name || (!this.running.has(rule.name) && succeeds(rule, options)));
+      const { active = 0, silent = 0 } = running.status();
+      return active + silent === 0 || rules.some(continues)
+        ? []
+        : phrase('alarmsAbandoned', { name, n: active + silent });
+    });
   }
 
   /** False if the rule keeps nothing for the topic. */

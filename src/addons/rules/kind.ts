@@ -12,7 +12,7 @@ import type { RuleCounts } from './counts.ts';
 import type { ResultOutbox, ResultOutboxParts } from './outbox.ts';
 import type { ResultContent, RuleOutput } from './output.ts';
 import type { Provenance } from './repeats.ts';
-import type { RuleOptions, RuleSample, RuleStatus, RuleTrial, SilentTopic } from './rules.ts';
+import type { RuleOptions, RuleSample, RuleStatus, RuleTrial, SilentTopic, TopicAlarm } from './rules.ts';
 import type { SplitInput } from './split.ts';
 
 export interface RuleMessage extends SplitInput {
@@ -55,6 +55,8 @@ export interface RuleKind {
   takeRetained?(message: RuleMessage): void;
   /** The topics that it has reported as silent. */
   silent?(): Iterable<SilentTopic>;
+  /** Its raised alarms, and then those that wait. */
+  alarms?(): Iterable<TopicAlarm>;
   /** Forgets what it keeps for a topic; false if there is nothing. */
   forget?(topic: string): boolean;
   /** Reads the rows that it has got from a rule which has left the configuration (succession.ts). */

@@ -94,12 +94,23 @@ export interface SilentTopic {
   readonly lastMs: number | null;
 }
 
+/** A topic for which the condition of a rule with `for` is true. Its times are those of the wall clock. */
+export interface TopicAlarm {
+  readonly topic: string;
+  readonly isRaised: boolean;
+  readonly sinceMs: number;
+  /** When its wait ends; null if it is raised, or while no wait may end. */
+  readonly dueMs: number | null;
+}
+
 /** A sample message for testing a rule. */
 export interface RuleSample {
   readonly topic: string;
   readonly payload: Uint8Array;
   /** The payloads of further messages on the same topic. */
   readonly further?: readonly Uint8Array[];
+  /** Only for `every`, which joins topics: the messages that follow, on any topic. */
+  readonly later?: readonly RuleSample[];
   readonly qos: Qos;
   readonly retain: boolean;
   readonly clientId: string;

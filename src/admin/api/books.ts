@@ -48,6 +48,7 @@ const ENTRIES: Entries = {
   tidegate_rule_matched_total: [rule, 'offered'],
   tidegate_rule_alarms_total: [rule, 'offered'],
   tidegate_rule_windows_total: [rule, 'offered'],
+  tidegate_rule_samples_total: [rule, 'offered'],
   tidegate_rule_readings_total: [rule, 'delivered'],
   tidegate_rule_passed_total: [rule, 'delivered'],
   tidegate_rule_held_messages: [rule, 'queued'],

@@ -234,6 +234,8 @@ export const RELOAD_REPORT = component(
     users_changed: INT,
     clients_dropped: INT,
     need_restart: arrayOf(TEXT),
+    /** Those of them that wait because of this change. */
+    new_need_restart: v.optional(arrayOf(TEXT)),
     warnings: v.optional(arrayOf(TEXT)),
     /** The warnings that only this change brings. */
     new_warnings: v.optional(arrayOf(TEXT)),

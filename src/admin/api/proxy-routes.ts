@@ -10,6 +10,9 @@ const STEP = v.object({
   match: TEXT,
   /** An upstream of null refuses. What the shares of a route leave over goes on to the next step. */
   to: arrayOf(v.object({ upstream: v.nullable(TEXT), percent: NUMBER })),
+  ignore_case: v.optional(FLAG),
+  /** What is hashed to divide the clients, if they are divided. */
+  split_key: v.optional(TEXT),
 });
 export type ProxyStepJson = TypeOf<typeof STEP>;
 
@@ -20,6 +23,14 @@ export const PROXY_WAY = component(
 
 type Share = { readonly percent: number | '*'; readonly upstream: string | null };
 
+interface ShownMap {
+  readonly source: string;
+  readonly ignore_case: boolean;
+  readonly hostnames: boolean;
+  readonly values: Record<string, string>;
+  readonly default: string | null;
+}
+
 /** A block of `proxy`, as the effective configuration shows it. */
 interface ShownProxy {
   readonly enable: boolean;
@@ -29,12 +40,9 @@ interface ShownProxy {
   readonly deny: readonly Json[];
   readonly allow: readonly Json[];
   readonly routes: readonly { readonly match: Json; readonly upstream: string | null; readonly split: Share[] }[];
-  readonly map: {
-    readonly source: string;
-    readonly values: Record<string, string>;
-    readonly default: string | null;
-  } | null;
+  readonly map: ShownMap | null;
   readonly split: readonly Share[];
+  readonly split_key: string;
 }
 
 function matchText(match: Json): string {
@@ -56,26 +64,54 @@ function divided(shares: readonly Share[]): ProxyStepJson['to'] {
   });
 }
 
-function stepsOf({ deny, allow, routes, map, split, default: fallback, topics }: ShownProxy): ProxyStepJson[] {
-  const step = (
-    kind: ProxyStepJson['kind'],
-    match: string,
-    upstream: string | null,
-    shares: readonly Share[] = [],
-  ) => ({
-    kind,
-    match,
-    to: divided([...shares, { upstream, percent: '*' }]),
-  });
+/** Where an entry comes in proxy/connect/map.ts: by its kind, and then the more specific first. */
+function precedenceOf(written: string, { source, hostnames }: ShownMap): [kind: number, specificity: number] {
+  if (written.startsWith('~')) return [4, 0];
+  if (source === `\${remote_addr}` && written.includes('/')) return [1, Number(written.split('/')[1])];
+  const key = written.replace(/^\\/, '');
+  if (hostnames && /^\*?\./.test(key)) return [2, key.replace(/^\*/, '').length];
+  return hostnames && key.endsWith('.*') ? [3, key.length] : [0, 0];
+}
+
+function mapSteps(map: ShownMap): ProxyStepJson[] {
+  const entries = Object.entries(map.values).map(([key, upstream]) => ({ key, upstream, at: precedenceOf(key, map) }));
+  return entries
+    .sort(({ at: a }, { at: b }) => a[0] - b[0] || b[1] - a[1])
+    .map(({ key, upstream }) => ({
+      ...step('map', `${map.source} = ${key}`, upstream),
+      // A pattern says that for itself.
+      ...(map.ignore_case && !key.startsWith('~') && { ignore_case: true }),
+    }));
+}
+
+function step(kind: ProxyStepJson['kind'], match: string, upstream: string | null): ProxyStepJson {
+  return { kind, match, to: [{ upstream, percent: 100 }] };
+}
+
+function stepsOf({
+  deny,
+  allow,
+  routes,
+  map,
+  split,
+  split_key,
+  default: fallback,
+  topics,
+}: ShownProxy): ProxyStepJson[] {
+  const sharedOut = (shares: readonly Share[]) => ({ to: divided(shares), split_key });
+  const isSplit = !map?.default && split.length > 0;
   return [
     ...deny.map((match) => step('deny', matchText(match), null)),
     ...(allow.length === 0 ? [] : [step('allow', allow.map(matchText).join(' | '), null)]),
     ...routes.map(({ match, upstream, split }) => ({
       ...step('route', matchText(match), upstream),
-      ...(upstream === null && { to: divided(split) }),
+      ...(upstream === null && sharedOut(split)),
     })),
-    ...Object.entries(map?.values ?? {}).map(([key, upstream]) => step('map', `${map?.source} = ${key}`, upstream)),
-    map?.default ? step('rest', '', map.default) : step('rest', '', fallback, split),
+    ...(map === null ? [] : mapSteps(map)),
+    {
+      ...step('rest', '', map?.default || fallback),
+      ...(isSplit && sharedOut([...split, { upstream: fallback, percent: '*' }])),
+    },
     ...topics.map(({ filter, upstream }) => step('topic', filter, upstream)),
   ];
 }

@@ -10,6 +10,7 @@ import { type Answer, fail } from '../http/answer.ts';
 import { type RawCall, type RouteParts, route } from '../http/route.ts';
 import {
   ANY_OBJECT,
+  annotated,
   arrayOf,
   component,
   FLAG,
@@ -51,6 +52,9 @@ const QUEUE = component(
     delivered: INT,
     dropped: INT,
     moving_to: v.nullable(TEXT),
+    kept_by_purge: v.optional(
+      annotated(INT, { description: 'the messages in flight that a purge leaves; not in lists' }),
+    ),
     limits: v.object({ max_count: INT, max_size: INT, max_age_ms: INT, overflow: TEXT }),
   }),
 );
@@ -79,7 +83,8 @@ const QUEUED = component(
 );
 export type QueuedMessageJson = TypeOf<typeof QUEUED>;
 
-const PURGED = v.object({ purged: INT });
+/** `kept`: the messages in flight, which stay; absent if there are none. */
+const PURGED = v.object({ purged: INT, kept: v.optional(INT) });
 const MOVED = component('QueueMove', v.object({ moved: INT, left: INT, running: FLAG }));
 
 function queueRow(control: QueueControl, queue: Queue): QueueJson {
@@ -121,12 +126,19 @@ function propertiesJson(properties: Properties | null): JsonObject {
   return snakeKeys(Object.fromEntries(plain)) as JsonObject;
 }
 
-function messageRow({ clock, queues }: ConsoleOptions, entry: Entry, shownBytes: number): QueuedMessageJson {
+/** A message that is sent to a client at once gets no time of its own. It has left by the end of the connection. */
+function latestSendMs({ broker, clock }: ConsoleOptions, { name }: Queue): number {
+  const client = name.startsWith('client:') ? broker.client(name.slice('client:'.length)) : undefined;
+  return client?.connected === false ? client.since : clock.now();
+}
+
+function messageRow(options: ConsoleOptions, queue: Queue, entry: Entry, shownBytes: number): QueuedMessageJson {
+  const { clock, queues } = options;
   const { topic, payload, properties, expiresAt, origin } = entry.message;
   const jobId = queues?.jobIdOf(entry) ?? '';
   const wallMs = (steadyMs: number): number => Math.round(clock.now() + steadyMs - clock.steady());
   return {
-    queued_at: wallMs(entry.queuedAt),
+    queued_at: entry.queuedAt === 0 ? latestSendMs(options, queue) : wallMs(entry.queuedAt),
     topic,
     qos: entry.qos,
     retain: entry.retain,
@@ -150,8 +162,8 @@ function exported(options: ConsoleOptions, queue: Queue | null, file: string): A
     const rows: QueuedMessageJson[] = [];
     for (let bytes = 0; bytes < EXPORT_BYTES; ) {
       const next = await entries?.next();
-      if (next === undefined || next.done === true) return { data: rows, meta: { next: null } };
-      rows.push(messageRow(options, next.value, Number.POSITIVE_INFINITY));
+      if (queue === null || next === undefined || next.done === true) return { data: rows, meta: { next: null } };
+      rows.push(messageRow(options, queue, next.value, Number.POSITIVE_INFINITY));
       bytes += next.value.size;
     }
     return { data: rows, meta: { next: true } };
@@ -187,7 +199,7 @@ function contentRoutes(part: 'messages' | 'dead-letters') {
       handle: async ({ query, found: { queue } }, parts) => {
         const data: QueuedMessageJson[] = [];
         for await (const entry of chosen(queue)?.browse() ?? [])
-          if (data.push(messageRow(parts, entry, SHOWN_BYTES)) === query.limit) break;
+          if (data.push(messageRow(parts, queue, entry, SHOWN_BYTES)) === query.limit) break;
         return { data };
       },
     }),
@@ -207,7 +219,11 @@ function contentRoutes(part: 'messages' | 'dead-letters') {
       role: 'operator',
       ...OF_QUEUE,
       reply: { data: PURGED },
-      handle: async ({ found: { queue, control } }) => ({ data: { purged: await control.purge(queue, dead) } }),
+      handle: async ({ found: { queue, control } }) => {
+        const purged = await control.purge(queue, dead);
+        const kept = dead ? 0 : await queue.keptByPurge();
+        return { data: { purged, ...(kept > 0 && { kept }) } };
+      },
     }),
   ];
 }
@@ -233,7 +249,10 @@ export const QUEUE_ROUTES = [
     role: 'viewer',
     ...OF_QUEUE,
     reply: { data: QUEUE },
-    handle: ({ found: { queue, control } }) => ({ data: queueRow(control, queue) }),
+    handle: async ({ found: { queue, control } }) => {
+      const kept = await queue.keptByPurge();
+      return { data: { ...queueRow(control, queue), kept_by_purge: kept } };
+    },
   }),
   route('DELETE /queues/{name}', {
     text: 'delete a queue whose receiver is not configured, with its dead letters',

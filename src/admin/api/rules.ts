@@ -2,7 +2,7 @@
 // rules.<name>; validation is left to the schema and the engine.
 
 import * as v from 'valibot';
-import type { OneTrial, RuleSample, RuleTrial, SilentTopic } from '../../addons/rules/rules.ts';
+import type { OneTrial, RuleSample, RuleTrial, SilentTopic, TopicAlarm } from '../../addons/rules/rules.ts';
 import { PHRASES } from '../../base/text/phrases.ts';
 import type { JsonObject, RuleControl, RunningRuleView } from '../admin.ts';
 import { changed, done, fail, isObject, refuse } from '../http/answer.ts';
@@ -62,6 +62,10 @@ export type RuleStatusJson = TypeOf<typeof RULE_STATUS>;
 
 const SILENT_TOPIC = v.object({ topic: TEXT, last: v.nullable(TEXT) });
 export type SilentTopicJson = TypeOf<typeof SILENT_TOPIC>;
+
+/** `since`: when the condition has become true. `due`: when a waiting alarm will be raised. */
+const ALARM = v.object({ topic: TEXT, state: v.picklist(['raised', 'waiting']), since: TEXT, due: v.nullable(TEXT) });
+export type AlarmJson = TypeOf<typeof ALARM>;
 
 /** A message, before or after a rule. */
 export const SAMPLE = {
@@ -129,7 +133,7 @@ const OUTCOME = {
 const RULE_OUTCOME = v.object(OUTCOME);
 export type RuleOutcomeJson = TypeOf<typeof RULE_OUTCOME>;
 
-/** With `window`, it stands for all `messages` of a topic, and `from` is the first. */
+/** With `window` it stands for all `messages` of a topic, and with `every` for those of all. `from` is the first. */
 const LIVE_OUTCOME = v.object({ from: v.object(SAMPLE), messages: v.optional(INT), ...OUTCOME });
 export type LiveOutcomeJson = TypeOf<typeof LIVE_OUTCOME>;
 
@@ -175,8 +179,21 @@ function shown({
   };
 }
 
+function timeText(ms: number | null): string | null {
+  return ms === null ? null : new Date(ms).toISOString();
+}
+
 function silentRow({ topic, lastMs }: SilentTopic): SilentTopicJson {
-  return { topic, last: lastMs === null ? null : new Date(lastMs).toISOString() };
+  return { topic, last: timeText(lastMs) };
+}
+
+function alarmRow({ topic, isRaised, sinceMs, dueMs }: TopicAlarm): AlarmJson {
+  return {
+    topic,
+    state: isRaised ? 'raised' : 'waiting',
+    since: new Date(sinceMs).toISOString(),
+    due: timeText(dueMs),
+  };
 }
 
 /** Drops the status fields, so that GET output can be sent back. */
@@ -206,27 +223,47 @@ function liveRow({ topic, qos, payload }: RuleSample, result: RuleTrial): LiveOu
   return { from: { topic, qos, ...payloadFields(payload, 'payload') }, ...triedFields(result) };
 }
 
-function hasWindow(rules: RuleControl, rule: string | JsonObject): boolean {
+type LiveSample = RuleSample & { readonly messages: number };
+
+/** A window sums up the messages of a topic, and `every` joins those of all topics. Null for any other rule. */
+function joined(rules: RuleControl, rule: string | JsonObject, samples: readonly RuleSample[]): LiveSample[] | null {
   const document = typeof rule === 'string' ? rules.list().find(({ name }) => name === rule)?.config : rule;
-  return Array.isArray(document?.window) || Number.parseFloat(String(document?.window)) > 0;
+  const has = (key: string): boolean =>
+    Array.isArray(document?.[key]) || Number.parseFloat(String(document?.[key])) > 0;
+  if (has('every'))
+    return samples.slice(0, 1).map((one) => ({ ...one, later: samples.slice(1), messages: samples.length }));
+  if (!has('window')) return null;
+  return [...new Set(samples.map(({ topic }) => topic))].map((topic) => {
+    const [first, ...rest] = samples.filter((sample) => sample.topic === topic);
+    return { ...first, further: rest.map(({ payload }) => payload), messages: rest.length + 1 };
+  });
 }
 
-/** A window sums up the messages of a topic, so they are tried together. */
-async function windowsOf(
+async function triedTogether(
   rules: RuleControl,
   rule: string | JsonObject,
-  samples: readonly RuleSample[],
+  samples: readonly LiveSample[],
 ): Promise<LiveOutcomeJson[]> {
   const rows: LiveOutcomeJson[] = [];
-  for (const topic of new Set(samples.map((sample) => sample.topic))) {
-    const [first, ...rest] = samples.filter((sample) => sample.topic === topic);
-    const tried = await rules.test({ rule, sample: { ...first, further: rest.map(({ payload }) => payload) } });
-    if (tried.ok) rows.push({ ...liveRow(first, tried.result), messages: rest.length + 1 });
+  for (const { messages, ...sample } of samples) {
+    const tried = await rules.test({ rule, sample });
+    if (tried.ok) rows.push({ ...liveRow(sample, tried.result), messages });
   }
   return rows;
 }
 
 const OF_RULES = { errors: ['rules', 'rule'], find: ({ rules }: RouteParts) => rules ?? fail('rules') } as const;
+
+function forgetRoute(list: 'silent' | 'alarms', text: string) {
+  return route(`DELETE /rules/{name}/${list}/{topic}`, {
+    text,
+    role: 'operator',
+    ...OF_RULES,
+    errors: ['rules', 'rule', 'watched'],
+    handle: ({ params: { name, topic }, found: rules }) =>
+      rules.forget(name, topic) ? done() : fail(rules.silent(name) === null ? 'rule' : 'watched'),
+  });
+}
 
 export const RULE_ROUTES = [
   route('GET /rules', {
@@ -252,7 +289,8 @@ export const RULE_ROUTES = [
         const watched = await rules.watch(rule, live.seconds * 1000, live.count);
         if (!watched.ok) return refuse(watched.problems, '/rule');
         const samples = watched.results.map(({ sample }) => sample);
-        if (hasWindow(rules, rule)) return { data: await windowsOf(rules, rule, samples) };
+        const together = joined(rules, rule, samples);
+        if (together !== null) return { data: await triedTogether(rules, rule, together) };
         return { data: watched.results.map(({ sample, result }) => liveRow(sample, result)) };
       }
       if (topic === undefined) return fail('missing', 'topic', '/topic');
@@ -283,14 +321,19 @@ export const RULE_ROUTES = [
       return topics === null ? fail('rule') : collect(topics, ({ topic }) => query.search(topic), silentRow, query);
     },
   }),
-  route('DELETE /rules/{name}/silent/{topic}', {
-    text: 'forgets a topic until its next message',
-    role: 'operator',
+  forgetRoute('silent', 'forgets a topic until its next message'),
+  route('GET /rules/{name}/alarms', {
+    text: 'the alarms of a rule with `for`: those that are raised, then those that wait',
+    role: 'viewer',
     ...OF_RULES,
-    errors: ['rules', 'rule', 'watched'],
-    handle: ({ params: { name, topic }, found: rules }) =>
-      rules.forget(name, topic) ? done() : fail(rules.silent(name) === null ? 'rule' : 'watched'),
+    query: { search: searchIn('the topic'), ...PAGE_QUERY },
+    reply: paged(ALARM),
+    handle: ({ params, query, found: rules }) => {
+      const alarms = rules.alarms(params.name);
+      return alarms === null ? fail('rule') : collect(alarms, ({ topic }) => query.search(topic), alarmRow, query);
+    },
   }),
+  forgetRoute('alarms', 'ends a wait, or a raised alarm with its report'),
   route('PUT /rules/{name}', {
     text: 'adds or replaces a rule',
     role: 'admin',

@@ -88,6 +88,12 @@ export const SETTING_ROUTES = [
     reply: { data: v.object({ file: v.nullable(TEXT) }) },
     handle: (_, { config }) => ({ data: { file: config.keptFile?.() ?? null } }),
   }),
+  route('GET /config/kept/keys', {
+    text: 'the keys that kept changes set or reset, so that the files have no say in them',
+    role: 'viewer',
+    reply: { data: arrayOf(arrayOf(TEXT)) },
+    handle: (_, { config }) => ({ data: config.keptKeys?.() ?? [] }),
+  }),
   route('POST /config', {
     text: 'sets keys until the next restart or keeps them, or only checks them; `expected` has values that must hold',
     role: 'admin',

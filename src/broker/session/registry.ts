@@ -218,7 +218,10 @@ export class Registry {
       if (will !== null) this.wills.restore(session, will, now, expiresAt);
       if (this.expiryLimit.endOf(session.expiryInterval, expiresAt) <= now) this.end(session, 'expired');
       else if (stored.expiresAt === 0) this.schedule(session, expiresAt);
-      else session.expiresAt = expiresAt;
+      else {
+        session.expiresAt = expiresAt;
+        session.since = Number.isFinite(expiresAt) ? Math.round(this.core.clock.now() - (now - leftAt(session))) : 0;
+      }
     }
     this.armAll();
   }

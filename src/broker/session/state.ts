@@ -50,7 +50,7 @@ export class Session implements OutboxOwner {
   retired = false;
   expiryTimer: Timer | null = null;
   willTimer: Timer | null = null;
-  /** Wall-clock milliseconds of the last connect or disconnect. */
+  /** Wall-clock milliseconds of the last connect or disconnect; 0 if the store does not tell. */
   since: number;
   remote = '';
   listener = '';

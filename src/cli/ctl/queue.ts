@@ -66,8 +66,10 @@ async function list(work: Work, { search, limit }: ListOptions): Promise<void> {
   await showPages(work, (page) => work.call('GET /queues', { search, ...page }), QUEUES, limit);
 }
 
-function sayPurged(work: Work, { data }: ReplyOf<'DELETE /queues/{name}'>): void {
-  say(work, data, `${data.purged} dropped\n`);
+function sayPurged(work: Work, name: string, { data }: ReplyOf<'DELETE /queues/{name}'>): void {
+  const { purged, kept } = data;
+  const remedy = name.startsWith('client:') ? '; `tidegate ctl kick ID --session` ends the session with them' : '';
+  say(work, data, `${purged} dropped${kept === undefined ? '' : `, ${kept} in flight kept${remedy}`}\n`);
 }
 
 /** Fails if the target had no room for any. */
@@ -103,7 +105,7 @@ export function addQueueCommands(ctl: Command, add: Adder): void {
       printExport(work, await work.client.stream(`GET /queues/{name}/${partOf(options)}/export`, { name })),
   ).option(...dead);
   add<DeadOption>(queue, 'purge <name>', 'drop the waiting messages', async (work, options, [name]) =>
-    sayPurged(work, await work.call(`DELETE /queues/{name}/${partOf(options)}`, { name })),
+    sayPurged(work, name, await work.call(`DELETE /queues/{name}/${partOf(options)}`, { name })),
   ).option(...dead);
   add(queue, 'retry <name>', 'put the dead letters at the end of the queue', async (work, _, [name]) =>
     sayMoved(work, await work.call('POST /queues/{name}/dead-letters/retry', { name })),
@@ -115,6 +117,6 @@ export function addQueueCommands(ctl: Command, add: Adder): void {
     async (work, _, [name, to]) => sayMoved(work, await work.call('POST /queues/{name}/move', { name, body: { to } })),
   );
   add(queue, 'delete <name>', 'delete a queue whose receiver is not configured', async (work, _, [name]) =>
-    sayPurged(work, await work.call('DELETE /queues/{name}', { name })),
+    sayPurged(work, name, await work.call('DELETE /queues/{name}', { name })),
   );
 }

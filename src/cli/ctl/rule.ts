@@ -1,7 +1,13 @@
-// `tidegate ctl rule`: lists, shows, puts, removes and tests rules at run time, and lists and forgets their silent
-// topics. The gateway validates rule documents and reports each error with its location.
+// `tidegate ctl rule`: lists, shows, puts, removes and tests rules at run time, and lists and forgets their alarms and
+// silent topics. The gateway validates rule documents and reports each error with its location.
 import type { Command } from 'commander';
-import type { ItemOutcomeJson, LiveOutcomeJson, RuleStatusJson, SilentTopicJson } from '../../admin/api/rules.ts';
+import type {
+  AlarmJson,
+  ItemOutcomeJson,
+  LiveOutcomeJson,
+  RuleStatusJson,
+  SilentTopicJson,
+} from '../../admin/api/rules.ts';
 import { GatewayError } from '../../base/errors.ts';
 import { formatDuration } from '../../base/text/units.ts';
 import type { Qos } from '../../mqtt/packet.ts';
@@ -76,6 +82,13 @@ const SILENT_COLUMNS: readonly Column<SilentTopicJson>[] = [
   { title: 'LAST MESSAGE', value: ({ last }) => last ?? 'unknown' },
 ];
 
+const ALARM_COLUMNS: readonly Column<AlarmJson>[] = [
+  column('TOPIC', 'topic'),
+  column('STATE', 'state'),
+  column('TRUE SINCE', 'since'),
+  column('DUE', 'due'),
+];
+
 const ITEM_COLUMNS: readonly Column<ItemOutcomeJson>[] = [
   column('KEY', 'key'),
   column('OUTCOME', 'outcome'),
@@ -143,6 +156,13 @@ export function addRuleCommands(ctl: Command, add: Adder): void {
   });
   add<ListOptions>(rule, 'silent <name>', 'the silent topics of a rule with silent_for', (work, { limit }, [name]) =>
     showPages(work, (page) => work.call('GET /rules/{name}/silent', { name, ...page }), SILENT_COLUMNS, limit),
+  ).option(...LIMIT_OPTION, 100_000);
+  add<ListOptions>(
+    rule,
+    'alarms <name>',
+    'the raised and waiting alarms of a rule with for',
+    (work, { limit }, [name]) =>
+      showPages(work, (page) => work.call('GET /rules/{name}/alarms', { name, ...page }), ALARM_COLUMNS, limit),
   ).option(...LIMIT_OPTION, 100_000);
   add(
     rule,

@@ -31,7 +31,7 @@ import type { TlsPeers } from '../../transport/tls/peers.ts';
 import type { Common, Degradation, Prepared, Transition } from '../lifecycle.ts';
 import type { AccountsService } from '../optional/accounts.ts';
 import type { ArchiveWiring } from '../optional/archive.ts';
-import { auditPath, httpSettings, loginsPath, metricsSettings, sessionLimits } from '../options.ts';
+import { auditPath, httpSettings, loginsPath, metricsSettings } from '../options.ts';
 import type { RunningConfig } from '../running.ts';
 import { explainer } from './explain.ts';
 import type { LogTail } from './log-tail.ts';
@@ -267,7 +267,7 @@ export class Web {
           }),
         config: { ...current.control(), keys: configKeys },
         security: () => access.view(),
-        explain: explainer(broker, access, () => sessionLimits(current.config).sessionOwner),
+        explain: explainer(broker, access, () => current.config),
         proxy: {
           upstreams: () => this.proxyViews(),
           drain: (upstream, name, on) =>

@@ -4,13 +4,14 @@
 import type { Explain, ExplainQuery } from '../../admin/admin.ts';
 import type { Identity } from '../../auth/auth.ts';
 import type { AccessControl } from '../../auth/chain.ts';
+import { couldKnow } from '../../auth/realm.ts';
 import { PHRASES } from '../../base/text/phrases.ts';
 import type { Engine } from '../../broker/broker.ts';
+import type { Config } from '../../config/config.ts';
 
 type Explanation = ReturnType<Explain>;
 
-/** @param owner returns the current auth.session_owner */
-export function explainer(broker: Engine, access: AccessControl, owner: () => 'user' | 'client_id'): Explain {
+export function explainer(broker: Engine, access: AccessControl, config: () => Config): Explain {
   return (query) => {
     const { action, topic, ...asked } = query;
     const { listener, username } = asked;
@@ -20,11 +21,21 @@ export function explainer(broker: Engine, access: AccessControl, owner: () => 'u
     if (bar === 'disabled') return { allowed: false, rule: PHRASES.accountDisabled };
     // The client id of CONNECT is not known any more once the user name has replaced it.
     if (bar !== null && !realm.useUsernameAsClientId) return { allowed: false, rule: PHRASES.accountBound };
-    if (action === 'connect') return connecting(query, known, access, owner());
     const same = known?.username === username && known.listener === listener;
+    const isIn = same && broker.client(query.clientId)?.connected === true;
+    const doors = listener === '' ? entrancesOf(config()) : [listener];
+    if (username === null && !isIn && !doors.some((door) => couldKnow(access.realm(door), null)))
+      return { allowed: false, rule: PHRASES.anonymousRefused };
+    if (action === 'connect') return connecting(query, known, access, config().auth.sessionOwner);
     if (same) return access.absentees.access(known).authorizer.explain(known, action, topic);
     return access.access(listener).authorizer.explain({ ...asked, claims: null, internal: false }, action, topic);
   };
+}
+
+/** The names under which clients come in. Those of a proxy or of a program have the global realm, as "" does. */
+function entrancesOf({ listeners, proxy }: Config): string[] {
+  const names = listeners.map(({ name }) => name);
+  return names.length === 0 || proxy.length > 0 ? ['', ...names] : names;
 }
 
 /** Whether this user may use the client id; does not check passwords. */

@@ -3,6 +3,8 @@
 import type { AccessControl } from '../../auth/chain.ts';
 import { errorText, GatewayError } from '../../base/errors.ts';
 import { LogFile } from '../../base/log/log-file.ts';
+import { brief } from '../../base/text/brief.ts';
+import { phrase } from '../../base/text/phrases.ts';
 import type { Engine } from '../../broker/broker.ts';
 import type { ProxyConfig } from '../../config/config.ts';
 import type { Proxies } from '../../proxy/proxies.ts';
@@ -10,6 +12,8 @@ import type { TlsPeers } from '../../transport/tls/peers.ts';
 import type { Addresses } from '../addresses.ts';
 import type { Common, Part, Prepared, Transition } from '../lifecycle.ts';
 import { proxyTransports } from '../transports.ts';
+
+const NAME_CHARACTERS = 100;
 
 export interface ProxiesParts extends Common {
   readonly addresses: Addresses;
@@ -29,13 +33,21 @@ export class ProxiesPart implements Part {
     this.parts = parts;
   }
 
-  async prepare({ before, next: { config }, reread, dryRun }: Transition): Promise<Prepared> {
+  async prepare({ before, next: { config }, changes, reread, dryRun, effects }: Transition): Promise<Prepared> {
     const enabled = config.proxy.filter((proxy) => proxy.enable);
     if (this.proxies === null && enabled.length === 0) return {};
     // A change that rereads the files also reopens the access logs.
     const isSame = !reread && before?.config.proxy === config.proxy;
     if (!isSame && !dryRun) tryAccessLogs(config.proxy);
     const proxies = this.proxies ?? (await this.make());
+    for (const proxy of enabled.filter(({ name }) =>
+      changes.some((one) => one.part === 'proxy' && one.name === name),
+    )) {
+      const refused = proxies.refusedBy(proxy);
+      if (refused.length === 0) continue;
+      const client = JSON.stringify(brief(refused[0], NAME_CHARACTERS));
+      effects.warnings.push(phrase('proxyRefuses', { name: proxy.name, n: refused.length, client }));
+    }
     return {
       commit: async () => {
         const waits = ({ name }: { readonly name: string }): boolean => this.parts.addresses.waits(`proxy.${name}`);

@@ -3,7 +3,14 @@
 
 import type { RuleProblem } from '../../addons/rules/compiler.ts';
 import type { Rules } from '../../addons/rules/engine.ts';
-import type { PayloadDecoder, RuleOptions, RuleTarget, RuleTargets, SilentTopic } from '../../addons/rules/rules.ts';
+import type {
+  PayloadDecoder,
+  RuleOptions,
+  RuleTarget,
+  RuleTargets,
+  SilentTopic,
+  TopicAlarm,
+} from '../../addons/rules/rules.ts';
 import { dropPages } from '../../addons/rules/silence-rows.ts';
 import { passOnTopics } from '../../addons/rules/succession.ts';
 import type {
@@ -105,6 +112,7 @@ export class RulesControl implements RuleControl, Part {
     const engine = config.rules.length === 0 && unsent.length === 0 ? this.engine : await this.load();
     await engine?.load(rules);
     if (dryRun) effects.warnings.push(...(engine?.forecast(rules.map(optionsOf)) ?? []));
+    effects.warnings.push(...(engine?.abandonedAlarms(rules) ?? []));
     // A rule that is only switched off keeps its topics, so that switching it on repeats no alarm.
     const watching = config.rules.filter(({ silentForMs }) => silentForMs > 0);
     return {
@@ -165,6 +173,10 @@ export class RulesControl implements RuleControl, Part {
     return this.engine?.silent(name) ?? null;
   }
 
+  alarms(name: string): Iterable<TopicAlarm> | null {
+    return this.engine?.alarms(name) ?? null;
+  }
+
   forget(name: string, topic: string): boolean {
     return this.engine?.forget(name, topic) === true;
   }
@@ -200,7 +212,11 @@ export class RulesControl implements RuleControl, Part {
         const [own, shown] = [tree, masked].map((whole) => valueAt(whole, path) as Tree);
         return editOf(name, { value, tree: own, masked: shown, node: null });
       };
-      return { edit: editOf(name, null), plan: (kept, load) => planRemoval('rule', path, kept, load, remaining) };
+      return {
+        edit: editOf(name, null),
+        plan: (kept, load) => planRemoval('rule', path, kept, load, remaining),
+        warnings: this.engine?.abandonedAlarms(withNamed(config.rules, name, null)),
+      };
     });
   }
 

@@ -360,7 +360,7 @@ describe('changing', () => {
       'http_server.users.eve.password': 'hash of pw-of-eve',
     });
     await ctl('user', 'remove', 'viewer');
-    expect(Object.fromEntries(stage.config.sets[1])).toEqual({ 'http_server.users.viewer.enable': false });
+    expect(Object.fromEntries(stage.config.sets[1])).toEqual({ 'http_server.users.viewer': 'null' });
     await expect(ctl('user', 'remove', 'nobody')).rejects.toMatchObject({ exit: 1 });
   });
 

@@ -10,6 +10,7 @@ import type { Qos } from '../../../mqtt/packet.ts';
 import type { KindParts } from '../kind.ts';
 import { BATCH_RESULTS } from '../outbox.ts';
 import { MOST_BYTES, MOST_TOPICS } from '../pace.ts';
+import type { TopicAlarm } from '../rules.ts';
 import type { RuleState, StateRows } from '../states.ts';
 
 /** The memory of a topic without its texts. Only the texts count towards MOST_BYTES. */
@@ -91,6 +92,14 @@ export class Conditions implements RuleState {
 
   get(topic: string): TopicCondition | undefined {
     return this.waiting.get(topic) ?? this.active.get(topic);
+  }
+
+  *alarms(): Generator<TopicAlarm> {
+    for (const { topic, sinceMs } of this.active.values()) yield { topic, isRaised: true, sinceMs, dueMs: null };
+    for (const condition of this.waiting.values()) {
+      const [{ topic, sinceMs }, leftMs] = [condition, this.leftMs(condition)];
+      yield { topic, isRaised: false, sinceMs, dueMs: leftMs === null ? null : this.parts.clock.now() + leftMs };
+    }
   }
 
   /** Begins a wait; null if there is no room. The caller must store it. */

@@ -14,7 +14,7 @@ import type { KindContext, KindParts, RuleKind, RuleMessage } from '../kind.ts';
 import { RULE_METRICS } from '../metrics.ts';
 import { NOBODY, type ResultContent, resultQos } from '../output.ts';
 import { isClearing } from '../repeats.ts';
-import type { RuleStatus } from '../rules.ts';
+import type { RuleStatus, TopicAlarm } from '../rules.ts';
 import { samplesOf } from '../samples.ts';
 import { haveSame } from '../succession.ts';
 import { Transform, type TransformOutcome } from '../transform.ts';
@@ -79,6 +79,10 @@ export class ConditionWatcher implements RuleKind, ConditionUser {
 
   status(): Partial<RuleStatus> {
     return { active: this.conditions.active.size, waiting: this.conditions.waiting.size };
+  }
+
+  alarms(): Iterable<TopicAlarm> {
+    return this.conditions.alarms();
   }
 
   take(message: RuleMessage, publication: Publication | null): void {

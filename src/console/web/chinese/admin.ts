@@ -141,6 +141,13 @@ export const ADMIN_WORDS: Readonly<Record<string, string>> = {
   'Nothing would change.': '不会有任何变化。',
   'one on each line; empty = none': '每行一个；留空 = 无',
   'If these changes were applied': '如果应用这些更改',
+  'overrides the file': '覆盖了文件',
+  'Hand {key} back to the file': '将 {key} 交还给文件',
+  'The file decides on {key} again.': '{key} 重新由文件决定。',
+  'ignores case': '忽略大小写',
+  'the rows below': '下面各行',
+  'divided by a hash of': '按此值的哈希分配：',
+  'Paused under the pointer': '指针悬停，已暂停',
   'Silent topics': '静默的主题',
   'Newer messages': '更新的消息',
   'A chart has at most ten topics. Narrow the filter to see others.':

@@ -23,6 +23,8 @@ export const PAST_WORDS: Readonly<Record<string, string>> = {
   'Not recorded': '未录制',
   'No messages in this period.': '该时间段内没有消息。',
   'Older messages': '更早的消息',
+  'No numbers found in the first messages. Narrow the filter.': '在前面的消息中没有找到数字。请缩小过滤器的范围。',
+  'mean over {n}:': '{n} 内的平均值：',
   'No numbers found.': '没有找到数值。',
   'The chart does not show all messages.': '消息多于此处绘制的数量。',
   'Nothing is recorded': '没有录制',

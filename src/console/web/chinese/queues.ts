@@ -17,6 +17,9 @@ export const QUEUE_WORDS: Readonly<Record<string, string>> = {
   'Oldest message': '最早消息已等待',
   'Dead letters': '死信',
   'Waiting messages': '等待中的消息',
+  '{n} messages stay: they were sent, and the receiver has yet to acknowledge them.':
+    '{n} 条消息会保留：它们已经发出，但接收方尚未确认。',
+  'End the session instead: its subscriptions and all its messages are lost': '改为结束会话：其订阅和全部消息都将丢失',
   'First messages': '队首消息',
   'For more room': '扩容配置项',
   'Room left': '剩余空间',

@@ -1,12 +1,17 @@
 // Human-readable numbers, sizes and times. Pure.
 import { cutText } from '../../../base/text/cut.ts';
 
+/** For a question and its outcome, where every message counts: 12352 -> "12,352". */
+export function exact(value: number): string {
+  return value.toLocaleString('en-US');
+}
+
 /** A compact count: 1234 -> "1,234", 12345678 -> "12.3 M". */
 export function count(value: number): string {
   if (!Number.isFinite(value)) return '-';
   const size = Math.abs(value);
   if (size < 10 && !Number.isInteger(value)) return value.toFixed(1);
-  if (size < 10_000) return Math.round(value).toLocaleString('en-US');
+  if (size < 10_000) return exact(Math.round(value));
   for (const [unit, name] of UNITS) if (size >= unit) return `${three(value / unit)} ${name}`;
   return String(value);
 }

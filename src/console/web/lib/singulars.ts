@@ -5,6 +5,8 @@ export const SINGULARS: Readonly<Record<string, string>> = {
   '{n} changes': '1 change',
   '{n} messages arrived too fast to be shown.': '1 message arrived too fast to be shown.',
   '{n} messages of {name} are dropped for good.': '1 message of {name} is dropped for good.',
+  '{n} messages stay: they were sent, and the receiver has yet to acknowledge them.':
+    '1 message stays: it was sent, and the receiver has yet to acknowledge it.',
   '{n} messages were too many to show: narrow the filter.': '1 message was not shown: narrow the filter.',
   '{n} more entries did not fit the report.': '1 more entry did not fit the report.',
   '{n} more queues: search by name.': '1 more queue: search by name.',

@@ -5,7 +5,7 @@ import { useState } from 'preact/hooks';
 import type { ClientJson, ClientSortKey, SubscriptionJson } from '../../../admin/api/clients.ts';
 import { call, can } from '../lib/api.ts';
 import { useSettled } from '../lib/delayed.ts';
-import { bytes, count, date, duration } from '../lib/format.ts';
+import { bytes, count, date, duration, exact } from '../lib/format.ts';
 import { useData, useReply } from '../lib/live.ts';
 import { go, place } from '../lib/route.ts';
 import { useStore } from '../lib/store.ts';
@@ -149,7 +149,7 @@ function ClientDialog({
                 [t('State'), <Badge key="s" state={client.conn_state} />],
                 [
                   client.conn_state === 'connected' ? t('Connected since') : t('Disconnected since'),
-                  date(client.since),
+                  client.since === 0 ? t('unknown') : date(client.since),
                 ],
                 [t('User'), client.username ?? '–'],
                 [t('Address'), client.remote || '–'],
@@ -192,6 +192,10 @@ function kickWord({ conn_state: state }: ClientJson): string {
   return state === 'connected' ? t('Disconnect') : t('End the session');
 }
 
+export function tellEnded(clientId: string, dropped: number): void {
+  tell(t('The session of {name} has ended. Messages dropped: {n}', { name: clientId, n: exact(dropped) }));
+}
+
 function Kick({ client: listed, onClose, onDone }: { client: ClientJson; onClose: () => void; onDone: () => void }) {
   const n = listed.client_id;
   const client = useData('GET /clients/{id}', { id: n }, 2000).value?.[0] ?? listed;
@@ -200,8 +204,7 @@ function Kick({ client: listed, onClose, onDone }: { client: ClientJson; onClose
   const [session, setSession] = useState(isAbsent);
   const kick = async (): Promise<void> => {
     const { data } = await call('DELETE /clients/{id}', { id: n, session: session ? '1' : undefined });
-    if (data.session_ended && session)
-      tell(t('The session of {name} has ended. Messages dropped: {n}', { name: n, n: count(data.dropped) }));
+    if (data.session_ended && session) tellEnded(n, data.dropped);
     else tell(data.disconnected ? t('{n} is disconnected.', { n }) : t('{name} was not connected.', { name: n }));
     onDone();
   };
@@ -223,7 +226,7 @@ function Kick({ client: listed, onClose, onDone }: { client: ClientJson; onClose
       {(session || client.session_expiry_interval === 0) && (
         <p class="warn-text">
           {t('The session ends with its subscriptions. Messages that would be dropped: {n}', {
-            n: count(client.queued + client.inflight),
+            n: exact(client.queued + client.inflight),
           })}
         </p>
       )}

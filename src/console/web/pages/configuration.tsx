@@ -29,6 +29,8 @@ type Staged = ReadonlyMap<string, { readonly text: string; readonly seen: Settin
 const LOOK_MS = 5000;
 /** As in a file, it gives a key its default. */
 const UNSET = 'null';
+/** To hand one of these back could bring back a login that was taken away. */
+const LOGIN_KEY = /^http_server\.(users\.|username$|password$)/;
 
 function written(value: unknown, info: KeyInfo | null): string {
   if (value === null || value === undefined) return t('not set');
@@ -87,10 +89,14 @@ function isLarge(value: unknown): boolean {
 interface RowProps {
   readonly setting: Setting;
   readonly staged: string | undefined;
+  /** A kept change sets or resets it, so that an edit of the file has no effect. */
+  readonly isKept: boolean;
   readonly onStage: (value: string | null) => void;
+  /** Absent if it cannot be handed back to the file. */
+  readonly onHandBack?: () => void;
 }
 
-function Row({ setting, staged, onStage }: RowProps) {
+function Row({ setting, staged, isKept, onStage, onHandBack }: RowProps) {
   const { path, info, value, differs } = setting;
   const [editing, setEditing] = useState(false);
   const edit = (): void => {
@@ -109,6 +115,7 @@ function Row({ setting, staged, onStage }: RowProps) {
       <div class="setting-head">
         <code class="setting-key">{path}</code>
         {differs && <span class="mini">{t('set')}</span>}
+        {isKept && <span class="mini">{t('overrides the file')}</span>}
         {info?.restart === true && <span class="mini warn">{t('requires a restart')}</span>}
         {(differs || value !== null) && <Unsettled path={path.split('.')} />}
         <span class="spring" />
@@ -120,6 +127,9 @@ function Row({ setting, staged, onStage }: RowProps) {
             )}
             {can('admin') && canSet(setting) && differs && info !== null && 'default' in info && (
               <IconButton icon="refresh" label={t('Reset {key} to its default', { key: path })} onClick={reset} />
+            )}
+            {onHandBack && (
+              <IconButton icon="out" label={t('Hand {key} back to the file', { key: path })} onClick={onHandBack} />
             )}
           </>
         ) : (
@@ -220,6 +230,12 @@ function typeWords(type: string): string {
 export function ConfigurationPage() {
   const config = useData('GET /config', {}, LOOK_MS);
   const keys = useLoaded(loadKeys, 'keys');
+  const keptKeys = useData('GET /config/kept/keys', {}, LOOK_MS);
+  const canKeep = useKeeping() !== null;
+  const refresh = (): void => {
+    config.reload();
+    keptKeys.reload();
+  };
   // A link may name a key, which may well have its default value.
   const [search, setSearch] = useState(place.get().rest);
   const [only, setOnly] = useState(search === '');
@@ -237,14 +253,24 @@ export function ConfigurationPage() {
   );
   const reload = (): void => {
     const changing = change('POST /reload', { confirm_within: confirmWithin(probation) });
-    void tellChange(changing, t('Configuration file reloaded.')).then(config.reload);
+    void tellChange(changing, t('Configuration file reloaded.')).then(refresh);
   };
   const { on_trial: onTrial = [], not_kept: notKept = [], waiting = [] } = useStore(node) ?? {};
-  const unsettled = [...onTrial, ...notKept, ...waiting.map(({ key }) => key)].map((key) => key.join('.'));
+  const [keptPaths, unkeptPaths] = [keptKeys.value ?? [], notKept].map((list) => list.map((key) => key.join('.')));
+  const unsettled = [...onTrial, ...waiting.map(({ key }) => key)].map((key) => key.join('.'));
+  const changed = [...keptPaths, ...unkeptPaths];
+  const handBack = (path: string): void => {
+    const changing = change('POST /config/patch', {
+      confirm_within: confirmWithin(probation),
+      body: { unset: [path] },
+    });
+    void tellChange(changing, t('The file decides on {key} again.', { key: path })).then(refresh);
+  };
+  const marked = new Set([...unsettled, ...changed]);
   const part = search.toLowerCase();
   const found = all.filter(
     ({ path, info, differs }) =>
-      (part !== '' || differs || staged.has(path) || unsettled.includes(path) || (!only && !/[*[]/.test(path))) &&
+      (part !== '' || differs || staged.has(path) || marked.has(path) || (!only && !/[*[]/.test(path))) &&
       (path.toLowerCase().includes(part) || (info?.text.toLowerCase().includes(part) ?? false)),
   );
   const sections = [...new Set(found.map(({ section }) => section))];
@@ -259,7 +285,13 @@ export function ConfigurationPage() {
       key={setting.path}
       setting={setting}
       staged={staged.get(setting.path)?.text}
+      isKept={keptPaths.includes(setting.path)}
       onStage={(text) => stage(setting, text)}
+      onHandBack={
+        canKeep && changed.includes(setting.path) && !LOGIN_KEY.test(setting.path)
+          ? () => handBack(setting.path)
+          : undefined
+      }
     />
   );
   return (
@@ -293,7 +325,7 @@ export function ConfigurationPage() {
           onDrop={() => setStaged(new Map())}
           onDone={() => {
             setStaged(new Map());
-            config.reload();
+            refresh();
           }}
         />
       )}

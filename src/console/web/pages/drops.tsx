@@ -3,7 +3,7 @@
 import { useState } from 'preact/hooks';
 import type { ReceiverBookJson } from '../../../admin/api/books.ts';
 import type { DropJson } from '../../../admin/api/drops.ts';
-import { clock, count, date } from '../lib/format.ts';
+import { clock, count, date, exact } from '../lib/format.ts';
 import { useData } from '../lib/live.ts';
 import { hrefOf } from '../lib/route.ts';
 import { isTopicFilter } from '../lib/topic-filter.ts';
@@ -89,10 +89,10 @@ function Books() {
   const allClients = <a href={hrefOf('clients')}>{t('All MQTT clients')}</a>;
   const columns: TableColumn<ReceiverBookJson>[] = [
     { title: t('Receiver'), cell: ({ receiver }) => (receiver === 'clients' ? allClients : receiver) },
-    { title: t('Offered'), look: 'number', cell: ({ offered }) => offered.toLocaleString('en') },
-    { title: t('Delivered'), look: 'number', cell: ({ delivered }) => delivered.toLocaleString('en') },
-    { title: t('Queued'), look: 'number', cell: ({ queued }) => queued.toLocaleString('en') },
-    { title: t('Dropped'), look: 'number', cell: ({ dropped }) => dropped.toLocaleString('en') },
+    { title: t('Offered'), look: 'number', cell: ({ offered }) => exact(offered) },
+    { title: t('Delivered'), look: 'number', cell: ({ delivered }) => exact(delivered) },
+    { title: t('Queued'), look: 'number', cell: ({ queued }) => exact(queued) },
+    { title: t('Dropped'), look: 'number', cell: ({ dropped }) => exact(dropped) },
   ];
   return (
     <Panel title={t('Receivers')} flush>

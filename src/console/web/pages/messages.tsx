@@ -11,6 +11,7 @@ import { isTopicFilter } from '../lib/topic-filter.ts';
 import { t } from '../lib/words.ts';
 import {
   ActionForm,
+  Badge,
   Button,
   Check,
   Empty,
@@ -65,12 +66,7 @@ type Entry = Shown | Missing;
 const isMessage = (entry: Entry): entry is Shown => 'topic' in entry;
 
 /** Buffers streamed messages and renders them periodically. */
-function useMessages(
-  filters: readonly string[],
-  retained: boolean,
-  paused: boolean,
-  still: { readonly current: boolean },
-) {
+function useMessages(filters: readonly string[], retained: boolean, paused: boolean, isHeld: boolean) {
   const [list, setList] = useState<readonly Entry[]>([]);
   const [skipped, setSkipped] = useState(0);
   const [link, setLink] = useState<StreamState>('connecting');
@@ -80,6 +76,8 @@ function useMessages(
   const next = useRef(0);
   const halted = useRef(paused);
   halted.current = paused;
+  const still = useRef(isHeld);
+  still.current = isHeld;
   const key = JSON.stringify([filters, retained]);
   useEffect(() => {
     if (filters.length === 0) return;
@@ -197,20 +195,18 @@ function MessageRow({
   );
 }
 
-function MessageList({ list, still }: { readonly list: readonly Entry[]; readonly still: { current: boolean } }) {
+function MessageList({
+  list,
+  onHeld,
+}: {
+  readonly list: readonly Entry[];
+  readonly onHeld: (isHeld: boolean) => void;
+}) {
   const [chosen, setChosen] = useState<Shown | null>(null);
   return (
     <Scroll look="live-list" label={t('Messages')}>
       {list.length === 0 && <Empty>{t('No messages yet.')}</Empty>}
-      <ul
-        class="plain"
-        onPointerEnter={() => {
-          still.current = true;
-        }}
-        onPointerLeave={() => {
-          still.current = false;
-        }}
-      >
+      <ul class="plain" onPointerEnter={() => onHeld(true)} onPointerLeave={() => onHeld(false)}>
         {list.map((message) =>
           !isMessage(message) ? (
             <Gap key={message.id} missed={message.missed} />
@@ -258,8 +254,8 @@ function Live() {
   const [retained, setRetained] = useState(false);
   const [paused, setPaused] = useState(false);
   const [problem, setProblem] = useState<string | null>(null);
-  const still = useRef(false);
-  const { list, skipped, link, clear } = useMessages(filters, retained, paused, still);
+  const [isHeld, setHeld] = useState(false);
+  const { list, skipped, link, clear } = useMessages(filters, retained, paused, isHeld);
   const add = (): void => {
     const wanted = filter.trim();
     const why = filters.includes(wanted) ? null : refusal(wanted, filters);
@@ -272,7 +268,11 @@ function Live() {
       tools={
         filters.length > 0 && (
           <>
-            <StreamBadge link={link} isPaused={paused} />
+            {isHeld && !paused && link === 'open' ? (
+              <Badge state="warn" text={t('Paused under the pointer')} />
+            ) : (
+              <StreamBadge link={link} isPaused={paused} />
+            )}
             <IconButton
               icon={paused ? 'play' : 'pause'}
               label={paused ? t('Resume') : t('Pause')}
@@ -297,7 +297,7 @@ function Live() {
       {filters.length === 0 ? (
         <Empty>{t('Subscribe to a topic filter to see messages live.')}</Empty>
       ) : (
-        <MessageList list={list} still={still} />
+        <MessageList list={list} onHeld={setHeld} />
       )}
     </Panel>
   );

@@ -2,6 +2,7 @@
 
 import { useState } from 'preact/hooks';
 import type { StoreJson } from '../../../admin/api/inspect.ts';
+import type { RuleStatusJson } from '../../../admin/api/rules.ts';
 import type { NodeJson } from '../../../admin/api/status.ts';
 import type { StatsJson } from '../../../admin/event-feed.ts';
 import { bytes, clock, count, duration, percent } from '../lib/format.ts';
@@ -16,6 +17,7 @@ import { BYTE_STEPS, Chart, type ChartLine } from '../ui/chart.tsx';
 import { Degraded } from '../ui/degraded.tsx';
 import { Histogram } from '../ui/histogram.tsx';
 import { Badge, Choice, Empty, Failed, Gap, Panel } from '../ui/parts.tsx';
+import { AlarmLines } from './rules/alarms.tsx';
 import { Certificates } from './security/certificates.tsx';
 
 interface TileProps {
@@ -277,8 +279,24 @@ function DeadLetters({ queues }: { readonly queues: NonNullable<NodeJson['dead_l
 
 const RULES_MS = 5000;
 
-function SilentSensors() {
-  const rules = useData('GET /rules', {}, RULES_MS).value?.filter(({ silent = 0 }) => silent > 0) ?? [];
+function RuleAlarms() {
+  const rules = useData('GET /rules', {}, RULES_MS).value ?? [];
+  const alarmed = rules.filter(({ active = 0, waiting = 0 }) => active + waiting > 0);
+  return (
+    <>
+      {alarmed.length > 0 && (
+        <ul class="plain alarms" aria-label={t('Alarms')}>
+          {alarmed.map(({ name }) => (
+            <AlarmLines key={name} name={name} />
+          ))}
+        </ul>
+      )}
+      <SilentSensors rules={rules.filter(({ silent = 0 }) => silent > 0)} />
+    </>
+  );
+}
+
+function SilentSensors({ rules }: { readonly rules: readonly RuleStatusJson[] }) {
   if (rules.length === 0) return null;
   return (
     <ul class="plain alarms" aria-label={t('Silent topics')}>
@@ -308,7 +326,7 @@ export function OverviewPage() {
         {now !== null && ` · ${t('up {n}', { n: duration(now.uptime_ms) })}`}
       </p>
       <Degraded />
-      <SilentSensors />
+      <RuleAlarms />
       <AccessWarnings warnings={about?.access_warnings ?? []} />
       <DeadLetters queues={about?.dead_letters ?? []} />
       <Certificates />

@@ -13,28 +13,39 @@ import { Unsettled } from '../ui/unsettled.tsx';
 
 const EVERY_MS = 2000;
 
-function stepCell({ kind, match }: ProxyStepJson) {
+function stepCell({ kind, match, ignore_case: ignoresCase }: ProxyStepJson) {
   if (kind === 'rest') return <span class="muted">{t('all other clients')}</span>;
   return (
     <>
       {kind === 'allow' && `${t('none of')} `}
       {kind === 'topic' && `${t('only the topics')} `}
-      <code>{match}</code>
+      <code>{match}</code> {ignoresCase && <span class="mini">{t('ignores case')}</span>}
     </>
   );
 }
 
-function targetsText({ to }: ProxyStepJson): string {
-  return to
-    .map(({ upstream, percent }) => (upstream ?? t('refused')) + (percent === 100 ? '' : ` (${percent} %)`))
-    .join(', ');
+function targetsCell({ to, split_key: key }: ProxyStepJson) {
+  const left = Number(to.reduce((rest, { percent }) => rest - percent, 100).toFixed(2));
+  const shares = left > 0 ? [...to, { upstream: t('the rows below'), percent: left }] : to;
+  return (
+    <>
+      {shares
+        .map(({ upstream, percent }) => (upstream ?? t('refused')) + (percent === 100 ? '' : ` (${percent} %)`))
+        .join(', ')}
+      {key !== undefined && (
+        <div class="muted">
+          {t('divided by a hash of')} <code>{key}</code>
+        </div>
+      )}
+    </>
+  );
 }
 
 function Routes() {
   const { value: proxies, error } = useData('GET /proxy/routes', {}, EVERY_MS);
   const columns: TableColumn<ProxyStepJson>[] = [
     { title: t('Clients where'), cell: stepCell },
-    { title: t('go to'), cell: targetsText },
+    { title: t('go to'), cell: targetsCell },
   ];
   if (proxies?.length === 0) return null;
   return (

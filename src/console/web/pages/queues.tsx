@@ -3,14 +3,27 @@ import { useState } from 'preact/hooks';
 import type { QueuedMessageJson, QueueJson } from '../../../admin/api/queues.ts';
 import type { ReplyOf } from '../../../admin/client.ts';
 import { call, can, textOf, urlOf } from '../lib/api.ts';
-import { bytes, count, date, duration, short } from '../lib/format.ts';
+import { bytes, count, date, duration, exact, short } from '../lib/format.ts';
 import { useData, useLoaded, useReply } from '../lib/live.ts';
 import { go, hrefOf, place } from '../lib/route.ts';
 import { useStore } from '../lib/store.ts';
 import { answerText, t } from '../lib/words.ts';
-import { Badge, Button, Choice, Confirm, Empty, Facts, Failed, Panel, SearchBox, SelectField } from '../ui/parts.tsx';
+import {
+  Badge,
+  Button,
+  Check,
+  Choice,
+  Confirm,
+  Empty,
+  Facts,
+  Failed,
+  Panel,
+  SearchBox,
+  SelectField,
+} from '../ui/parts.tsx';
 import { Table, type TableColumn } from '../ui/table.tsx';
 import { tell } from '../ui/toast.tsx';
+import { tellEnded } from './clients.tsx';
 import { KeyLink } from './drops.tsx';
 
 const REFRESH_MS = 2000;
@@ -39,13 +52,13 @@ function oldest({ messages, oldest_age_ms: ageMs }: QueueJson): string {
 }
 
 function tellMoved({ data: { moved, left, running } }: ReplyOf<'POST /queues/{name}/move'>): void {
-  const values = { moved: count(moved), n: count(left) };
+  const values = { moved: exact(moved), n: exact(left) };
   if (running) tell(t('{moved} moved; {n} follow in the background.', values));
   else tell(t('{moved} moved, {n} left.', values), left > 0);
 }
 
 function tellPurged({ data }: ReplyOf<'DELETE /queues/{name}'>): void {
-  tell(t('{n} dropped.', { n: count(data.purged) }));
+  tell(t('{n} dropped.', { n: exact(data.purged) }));
 }
 
 interface ActionProps {
@@ -76,13 +89,21 @@ function MoveDialog({ queue, onChanged, onClose }: ActionProps & { readonly onCl
   );
 }
 
+function timeCell({ queued_at: time, state }: QueuedMessageJson) {
+  return (
+    <>
+      <time>{date(time)}</time> {state !== 'queued' && <span class="mini">{t('In flight')}</span>}
+    </>
+  );
+}
+
 function messageColumns(dead: boolean): TableColumn<QueuedMessageJson>[] {
   const reason: TableColumn<QueuedMessageJson> = {
     title: t('Reason'),
     cell: (row) => answerText(row.reason ?? ''),
   };
   return [
-    { title: t('Time'), cell: (row) => <time>{date(row.queued_at)}</time> },
+    { title: t('Time'), cell: timeCell },
     { title: t('Topic'), look: 'mono', cell: (row) => row.topic || '–' },
     { title: 'QoS', look: 'number', cell: (row) => row.qos },
     { title: t('Size'), look: 'number', cell: (row) => bytes(row.bytes) },
@@ -91,7 +112,47 @@ function messageColumns(dead: boolean): TableColumn<QueuedMessageJson>[] {
   ];
 }
 
-function Messages({ queue, contents, onChanged }: ActionProps & { readonly contents: Contents }) {
+interface ContentsProps extends ActionProps {
+  readonly contents: Contents;
+}
+
+function PurgeDialog({ queue, contents, onChanged, onClose }: ContentsProps & { readonly onClose: () => void }) {
+  const { name, messages, kept_by_purge: inFlight = 0 } = queue;
+  const [total, kept] = contents === 'dead-letters' ? [queue.dead_letters, 0] : [messages, inFlight];
+  const [clientId] = /(?<=^client:).*/s.exec(name) ?? [];
+  const [endsSession, setEndsSession] = useState(false);
+  const purge = async (): Promise<void> => {
+    if (endsSession && clientId !== undefined)
+      tellEnded(clientId, (await call('DELETE /clients/{id}', { id: clientId, session: '1' })).data.dropped);
+    else tellPurged(await call(`DELETE /queues/{name}/${contents}`, { name }));
+    onChanged();
+    if (endsSession || queue.state === 'unclaimed') go('queues');
+  };
+  return (
+    <Confirm
+      title={t('Purge')}
+      action={endsSession ? t('End the session') : t('Purge')}
+      onYes={purge}
+      onClose={onClose}
+    >
+      <p>{t('{n} messages of {name} are dropped for good.', { n: exact(endsSession ? total : total - kept), name })}</p>
+      {kept > 0 && !endsSession && (
+        <p>
+          {t('{n} messages stay: they were sent, and the receiver has yet to acknowledge them.', { n: exact(kept) })}
+        </p>
+      )}
+      {(kept > 0 || endsSession) && clientId !== undefined && (
+        <Check
+          label={t('End the session instead: its subscriptions and all its messages are lost')}
+          value={endsSession}
+          onValue={setEndsSession}
+        />
+      )}
+    </Confirm>
+  );
+}
+
+function Messages({ queue, contents, onChanged }: ContentsProps) {
   const { name } = queue;
   const dead = contents === 'dead-letters';
   const total = dead ? queue.dead_letters : queue.messages;
@@ -102,11 +163,6 @@ function Messages({ queue, contents, onChanged }: ActionProps & { readonly conte
   );
   const empty = dead ? t('There are no dead letters.') : t('No message is waiting.');
   const [purging, setPurging] = useState(false);
-  const purge = async (): Promise<void> => {
-    tellPurged(await call(`DELETE /queues/{name}/${contents}`, { name }));
-    onChanged();
-    if (queue.state === 'unclaimed') go('queues');
-  };
   const retry = (): void =>
     void call('POST /queues/{name}/dead-letters/retry', { name })
       .then(tellMoved, (problem: unknown) => tell(textOf(problem), true))
@@ -126,11 +182,7 @@ function Messages({ queue, contents, onChanged }: ActionProps & { readonly conte
     <Panel title={t('First messages')} tools={tools} flush>
       <Failed error={error} />
       <Table label={t('First messages')} tall rows={value?.data} columns={messageColumns(dead)} empty={empty} />
-      {purging && (
-        <Confirm title={t('Purge')} action={t('Purge')} onYes={purge} onClose={() => setPurging(false)}>
-          <p>{t('{n} messages of {name} are dropped for good.', { n: count(total), name: queue.name })}</p>
-        </Confirm>
-      )}
+      {purging && <PurgeDialog {...{ queue, contents, onChanged }} onClose={() => setPurging(false)} />}
     </Panel>
   );
 }
@@ -196,7 +248,7 @@ function QueueDetail({ name }: { readonly name: string }) {
       {dialog === 'delete' && (
         <Confirm title={t('Delete queue')} action={t('Delete queue')} onYes={remove} onClose={close}>
           <p>
-            {t('{n} messages of {name} are dropped for good.', { n: count(queue.messages + queue.dead_letters), name })}
+            {t('{n} messages of {name} are dropped for good.', { n: exact(queue.messages + queue.dead_letters), name })}
           </p>
         </Confirm>
       )}

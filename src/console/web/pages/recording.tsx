@@ -3,6 +3,7 @@
 import { useEffect, useState } from 'preact/hooks';
 import type { RecordingJson } from '../../../admin/api/recordings.ts';
 import { ApiError } from '../../../admin/client.ts';
+import { DAY_MS } from '../../../base/text/units.ts';
 import { call, can, urlOf } from '../lib/api.ts';
 import { usePages, useSettled } from '../lib/delayed.ts';
 import { literalOptions } from '../lib/form.ts';
@@ -19,6 +20,12 @@ import { type RecordingQuery, Replays } from './replays.tsx';
 
 const SINCE = ['10m', '1h', '24h', '7d'] as const;
 type Since = (typeof SINCE)[number];
+const PERIODS_MS: Readonly<Record<Since, number>> = {
+  '10m': 600_000,
+  '1h': 3_600_000,
+  '24h': DAY_MS,
+  '7d': 7 * DAY_MS,
+};
 const STATUS_MS = 5000;
 const PAGE = 50;
 const POINTS = 200;
@@ -95,15 +102,19 @@ export function Messages({ wanted, total }: { readonly wanted: RecordingQuery; r
   );
 }
 
-/** Plots the first topics of a filter in one chart, each point at its own time. */
+/** Plots the first topics of a filter that have numbers in one chart, each point at its own time. */
 export function Series({ wanted, field }: { readonly wanted: RecordingQuery; readonly field: string }) {
   const asked = useSettled({ ...wanted, field, points: POINTS });
   // The title stays with the lines that it was asked for.
-  const load = async () => ({ field: asked.field, series: (await call('GET /recording/series', asked)).data });
+  const load = async () => ({ ...asked, series: (await call('GET /recording/series', asked)).data });
   const lines = useLoaded(load, JSON.stringify(asked));
   const found = (lines.value?.series ?? []).filter(({ points }) => points.length > 0);
+  if (lines.value === null) return <Failed error={lines.error} />;
+  const isCut = lines.value.series.some(({ cut }) => cut);
   if (found.length === 0)
-    return lines.value === null ? <Failed error={lines.error} /> : <Empty>{t('No numbers found.')}</Empty>;
+    return (
+      <Empty>{isCut ? t('No numbers found in the first messages. Narrow the filter.') : t('No numbers found.')}</Empty>
+    );
   const times = [...new Set(found.flatMap(({ points }) => points.map(({ time }) => time)))].sort((a, b) => a - b);
   const drawn = found.map(({ topic, points }, i) => {
     const means = new Map(points.map(({ time, mean }) => [time, mean]));
@@ -112,17 +123,18 @@ export function Series({ wanted, field }: { readonly wanted: RecordingQuery; rea
   return (
     <>
       <Chart
-        label={lines.value?.field || t('Payload')}
+        label={lines.value.field || t('Payload')}
+        note={t('mean over {n}:', { n: duration(PERIODS_MS[lines.value.from.slice(1) as Since] / POINTS) })}
         times={times.map((time) => time / 1000)}
         format={rounded}
         lines={drawn}
         height={200}
         spans
       />
-      {lines.value?.series.length === COLOURS.length && (
+      {found.length === COLOURS.length && (
         <p class="warn-text">{t('A chart has at most ten topics. Narrow the filter to see others.')}</p>
       )}
-      {found.some(({ cut }) => cut) && <p class="warn-text">{t('The chart does not show all messages.')}</p>}
+      {isCut && <p class="warn-text">{t('The chart does not show all messages.')}</p>}
     </>
   );
 }

@@ -33,7 +33,7 @@ function Lines({ lines }: { readonly lines: readonly string[] }) {
 
 /** What a change would do. */
 export function Preview({ report }: { readonly report: ChangeReport }) {
-  const { changed = [], restarts = [], need_restart: pending = [], disconnects = [] } = report;
+  const { changed = [], restarts = [], new_need_restart: pending = [], disconnects = [] } = report;
   const { differences = [], cuts = [], new_warnings: warnings = [], clients_dropped: count = 0 } = report;
   const clients = disconnects.slice(0, NAMED_CLIENTS).map(({ client_id }) => client_id);
   const rows: (readonly [string, readonly string[]])[] = [
@@ -76,7 +76,7 @@ export function SecondThought() {
 
 /** Shows what has not taken effect, or else `done`. */
 export function tellOutcome(report: ChangeReport, done: string): void {
-  const { failed = [], need_restart: pending = [], unsaved, confirm_in_ms: leftMs } = report;
+  const { failed = [], new_need_restart: pending = [], unsaved, confirm_in_ms: leftMs } = report;
   if (unsaved !== undefined) tell(answerText(unsaved), true);
   if (failed.length > 0) tell(t('Could not be applied: {n}', { n: failed.join(', ') }), true);
   if (pending.length > 0) tell(t('Requires a restart: {n}', { n: pending.join(', ') }), true);

@@ -135,14 +135,17 @@ function timeRange(plot: uPlot, min: number, max: number): uPlot.Range.MinMax {
 
 type Format = (value: number) => string;
 
-type LegendProps = Required<Pick<ChartProps, 'times' | 'lines' | 'format' | 'marks'>> & { readonly at: number | null };
+type LegendProps = Required<Pick<ChartProps, 'times' | 'lines' | 'format' | 'marks' | 'spans' | 'note'>> & {
+  readonly at: number | null;
+};
 
 /** @param at the index of the point to show; null for the newest */
-function Legend({ times, lines, format, marks, at }: LegendProps) {
-  const shownOf = (line: ChartLine): string => wordOf(line, at ?? -1, format);
+function Legend({ times, lines, format, marks, spans, note, at }: LegendProps) {
+  const shownOf = (line: ChartLine): string => wordOf(line, at, spans, format);
   const near = at === null ? [] : nearTo(times, at, marks);
   return (
     <span class="legend">
+      {note}
       {lines.map((line) => (
         <span key={line.label} class={`legend-${line.colour}`}>
           {line.label} <b>{shownOf(line)}</b>
@@ -165,6 +168,8 @@ interface ChartProps {
   readonly marks?: readonly Mark[];
   /** Lines bridge missing values, and the scale need not start at 0. */
   readonly spans?: boolean;
+  /** Says in the legend what its values are. */
+  readonly note?: string;
 }
 
 export function Chart({
@@ -176,6 +181,7 @@ export function Chart({
   steps,
   marks = NO_MARKS,
   spans = false,
+  note = '',
 }: ChartProps) {
   const box = useRef<HTMLDivElement>(null);
   const probe = useRef<HTMLSpanElement>(null);
@@ -208,12 +214,12 @@ export function Chart({
   useEffect(() => plot.current?.setData(latest.current), [times, lines, marks]);
   // The newest values, or those under the pointer.
   const at = point !== null && point < length ? point : null;
-  const words = lines.map((line) => `${line.label}: ${wordOf(line, -1, format)}`).join(', ');
+  const words = lines.map((line) => `${line.label}: ${wordOf(line, null, spans, format)}`).join(', ');
   return (
     <figure class="chart">
       <figcaption>
         <span class="chart-title">{label}</span>
-        <Legend {...{ times, lines, format, marks }} at={at} />
+        <Legend {...{ times, lines, format, marks, spans, note }} at={at} />
       </figcaption>
       <div ref={box} class="chart-box" role="img" aria-label={`${label}. ${words}`} />
       <span ref={probe} hidden />
@@ -221,9 +227,12 @@ export function Chart({
   );
 }
 
-function wordOf({ values, texts }: ChartLine, at: number, format: Format): string {
-  const value = values.at(at);
-  return value === null || value === undefined ? '–' : (texts?.at(at) ?? format(value));
+/** @param spans the line is drawn across missing values, so it has that of its last point before `point` */
+function wordOf({ values, texts }: ChartLine, point: number | null, spans: boolean, format: Format): string {
+  const end = point ?? values.length - 1;
+  const at = spans ? values.findLastIndex((value, i) => i <= end && value !== null) : end;
+  const value = values[at] ?? null;
+  return value === null ? '–' : (texts?.[at] ?? format(value));
 }
 
 const NO_MARKS: readonly Mark[] = [];

@@ -127,12 +127,13 @@ function Header({ user }: { readonly user: MeJson }) {
 function Console({ user, active }: { readonly user: MeJson; readonly active: boolean }) {
   const at = useStore(place);
   const main = useRef<HTMLElement>(null);
-  const proxy = useData('GET /proxy/upstreams', {});
+  const pools = useData('GET /proxy/upstreams', {});
+  const proxies = useData('GET /proxy/routes', {});
   const sparkplug = useData('GET /sparkplug', {});
   const sites = useLoaded(() => call('GET /sites', { limit: 1 }), '');
   const pages = pagesOf(
     user,
-    (proxy.value ?? []).length > 0,
+    Boolean(pools.value?.length || proxies.value?.length),
     sparkplug.value?.enabled === true,
     sites.value?.enabled === true,
   );
@@ -196,8 +197,8 @@ function useLast(user: MeJson | null | undefined): MeJson | null {
 export function App() {
   const user = useStore(me);
   const last = useLast(user);
-  // Texts are looked up during rendering, so a language change re-renders everything.
-  const words = useStore(language);
+  // Texts are looked up during rendering, so a language change re-renders everything. What is typed stays.
+  useStore(language);
   return (
     <>
       {user === undefined && (
@@ -207,15 +208,11 @@ export function App() {
       )}
       {/* What was being typed stays there, out of reach, for the same user; another one begins with a new page. */}
       {user !== undefined && last !== null && (
-        <div
-          key={`${words}/${last.username}/${last.role}`}
-          class={user === null ? 'resting' : 'awake'}
-          inert={user === null}
-        >
+        <div key={`${last.username}/${last.role}`} class={user === null ? 'resting' : 'awake'} inert={user === null}>
           <Console user={last} active={user !== null} />
         </div>
       )}
-      {user === null && (last === null ? <LoginPage key={words} /> : <LoginAgain key={words} />)}
+      {user === null && (last === null ? <LoginPage /> : <LoginAgain />)}
       {user && <SecondThought />}
       <Notices />
     </>

@@ -332,8 +332,8 @@ export class ConfigChanges {
     const before = this.current.revision.effective;
     const result = await this.current.apply(next, { reread, dryRun: true, isReload: paths === undefined });
     if (!result.ok) return result;
-    const warnings = [...warningsOf(result.report), ...own];
-    const newWarnings = [...doubts, ...newWarningsOf(before, next.effective, warningsOf(result.report))];
+    const warnings = [...new Set([...warningsOf(result.report), ...own])];
+    const newWarnings = [...new Set([...doubts, ...newWarningsOf(before, next.effective, warningsOf(result.report))])];
     const differences = differencesOf(before, next.effective);
     return { ok: true, report: { ...result.report, ...report, warnings, newWarnings, differences } };
   }

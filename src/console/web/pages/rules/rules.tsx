@@ -1,6 +1,7 @@
 // Rules page: each rule's source, condition, output, destination and counters. Add, edit, switch, remove, and test on a
 // sample or on live messages.
 import { useState } from 'preact/hooks';
+import { formatDuration } from '../../../../base/text/units.ts';
 import { call, can } from '../../lib/api.ts';
 import { BlockSchema, fieldText } from '../../lib/block.ts';
 import { type ChangeReport, change } from '../../lib/change.ts';
@@ -14,8 +15,8 @@ import { ConfirmRemove, TestToggle } from '../../ui/form.tsx';
 import { KeepCheck } from '../../ui/keep-check.tsx';
 import { Badge, Button, Empty, Facts, Failed, IconButton, Panel, Switch } from '../../ui/parts.tsx';
 import { Unsettled } from '../../ui/unsettled.tsx';
+import { Alarms, SilentTopics } from './alarms.tsx';
 import { RuleDialog } from './form.tsx';
-import { SilentTopics } from './silent.tsx';
 import { RuleTrial } from './trial.tsx';
 
 const EVERY_MS = 2000;
@@ -27,13 +28,22 @@ function isForeign(rule: RuleRow): boolean {
   return rule.name.startsWith('repub:');
 }
 
+function isOn(duration: unknown): boolean {
+  return Number.parseFloat(fieldText(duration)) > 0;
+}
+
 function hasWindow({ window }: RuleRow): boolean {
-  return Array.isArray(window) || Number.parseFloat(fieldText(window)) > 0;
+  return Array.isArray(window) || isOn(window);
+}
+
+/** A document has its durations in seconds, such as "3600s" for 1h. */
+function durationText(value: unknown): string {
+  return fieldText(value).replace(/^(\d+)s$/, (_, seconds) => formatDuration(Number(seconds) * 1000));
 }
 
 function targetsOf(rule: RuleRow): string {
   const targets = [
-    ...(rule.to_nng ? [`nng:${rule.to_nng}`] : rule.to ? [rule.to] : []),
+    ...(rule.to_nng ? [`nng:${rule.to_nng}${rule.to ? ` (${rule.to})` : ''}`] : rule.to ? [rule.to] : []),
     ...(rule.to_table ? [`table:${rule.to_table}`] : []),
     ...(rule.to_webhook === true ? [t('webhook')] : []),
   ];
@@ -75,6 +85,11 @@ function Counters({ rule }: { readonly rule: RuleRow }) {
           <b>{count(rule.active)}</b> {t('active alarms')}
         </span>
       )}
+      {Boolean(rule.waiting) && (
+        <span>
+          <b>{count(rule.waiting ?? 0)}</b> {t('waiting')}
+        </span>
+      )}
       {Boolean(rule.untimed) && (
         <span class="warn-text">
           <b>{count(rule.untimed ?? 0)}</b> {t('without a usable time')}
@@ -92,22 +107,25 @@ function Counters({ rule }: { readonly rule: RuleRow }) {
 /** A rule's settings, omitting defaults. */
 function Saying({ rule }: { readonly rule: RuleRow }) {
   const code = (text: string) => <code>{text}</code>;
+  const time = (value: unknown) => code([value].flat().map(durationText).join(', '));
+  const hold = isOn(rule.hold) ? time(rule.hold) : t('until the next message');
   const set = Object.entries(rule.set ?? {});
   const rows: (readonly [string, preact.ComponentChildren])[] = [
     [t('From'), code([rule.from ?? []].flat().join(', '))],
     ...(rule.each ? [[t('For each item of'), code(rule.each)] as const] : []),
-    ...(hasWindow(rule) ? [[t('Sum up in windows of'), code([rule.window].flat().join(', '))] as const] : []),
-    ...(rule.groups === undefined ? [] : [[t('Send the last values every'), code(fieldText(rule.every))] as const]),
-    ...(rule.groups === undefined ? [] : [[t('A value counts for'), code(fieldText(rule.hold))] as const]),
-    ...(rule.active === undefined ? [] : [[t('Alarm when the condition lasts'), code(fieldText(rule.for))] as const]),
+    ...(hasWindow(rule) ? [[t('Sum up in windows of'), time(rule.window)] as const] : []),
+    ...(rule.groups === undefined ? [] : [[t('Send the last values every'), time(rule.every)] as const]),
+    ...(rule.groups === undefined ? [] : [[t('A value counts for'), hold] as const]),
+    ...(rule.active === undefined ? [] : [[t('Alarm when the condition lasts'), time(rule.for)] as const]),
     ...(rule.value ? [[t('Value (CEL)'), code(rule.value)] as const] : []),
     ...(rule.time ? [[t('Time of a reading (CEL)'), code(rule.time)] as const] : []),
-    ...(rule.watched === undefined ? [] : [[t('Alarm after silence of'), code(fieldText(rule.silent_for))] as const]),
+    ...(rule.watched === undefined ? [] : [[t('Alarm after silence of'), time(rule.silent_for)] as const]),
     ...(rule.where ? [[t('Where'), code(rule.where)] as const] : []),
     ...(set.length > 0
       ? [[t('New object'), code(set.map(([key, value]) => `${key} = ${value}`).join('; '))] as const]
       : []),
     ...(rule.changed ? [[t('On change of'), code(rule.changed)] as const] : []),
+    ...(isOn(rule.throttle) ? [[t('At most one message every'), time(rule.throttle)] as const] : []),
     [t('To'), code(targetsOf(rule))],
   ];
   return <Facts rows={rows} />;
@@ -127,6 +145,7 @@ function RuleCard({
   readonly onChanged: () => void;
 }) {
   const { name, enable, last_error: error } = rule;
+  const alarms = (rule.active ?? 0) + (rule.waiting ?? 0);
   const flip = (on: boolean): void => {
     const done = on ? t('Rule {n} is on.', { n: name }) : t('Rule {n} is off.', { n: name });
     // The page's own copy may be older than somebody's change.
@@ -159,6 +178,7 @@ function RuleCard({
       <Saying rule={rule} />
       <Counters rule={rule} />
       {Boolean(rule.silent) && <SilentTopics name={name} total={rule.silent ?? 0} onChanged={onChanged} />}
+      {alarms > 0 && <Alarms name={name} total={alarms} onChanged={onChanged} />}
       {error !== null && (
         <p class="failed">
           {t('Last error')} ({date(Date.parse(error.at))}, <code>{error.topic}</code>): {answerText(error.text)}

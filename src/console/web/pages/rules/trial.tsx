@@ -88,8 +88,10 @@ function resultCell(one: RuleOutcomeJson) {
 }
 
 function Items({ items }: { readonly items: readonly ItemOutcomeJson[] }) {
+  const keys: TableColumn<ItemOutcomeJson> = { title: t('Key'), cell: ({ key }) => <code>{short(key)}</code> };
   const columns: TableColumn<ItemOutcomeJson>[] = [
-    { title: t('Key'), cell: ({ key }) => <code>{short(key)}</code> },
+    // The samples of `every` have none.
+    ...(items.some(({ key }) => key !== '') ? [keys] : []),
     { title: t('Result'), cell: resultCell },
   ];
   const more = items.length - SHOWN_ITEMS;
