@@ -1,7 +1,6 @@
 // backup.json, the list of the files in a backup. The copies lie beside it under numbered, plain names, and the list
 // holds their places, owners and modes, so any disk can carry a backup. A reader trusts none of it.
 import { hash } from 'node:crypto';
-import { existsSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import * as v from 'valibot';
 import { INVENTORY } from '../../admin/inventory.ts';
@@ -66,8 +65,6 @@ function digestOf(contents: unknown): string {
 /** Throws CLI-FAILED. */
 export function readManifest(folder: string): Manifest {
   const file = join(folder, MANIFEST);
-  if (!existsSync(file) && existsSync(join(folder, 'saved/etc/tidegate.toml')))
-    throw failed(`${folder} is from the backup.sh of 1.3.0: run the install.sh in that folder`);
   let list: { format?: unknown; sha256?: unknown; contents?: unknown };
   try {
     list = Object(JSON.parse(readPlain(file).toString()));

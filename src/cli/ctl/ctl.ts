@@ -111,10 +111,8 @@ function clients(work: Work, { search, state, limit }: ClientOptions): Promise<v
 
 async function kick(work: Work, clientId: string, session: boolean): Promise<void> {
   const { data } = await work.call('DELETE /clients/{id}', { id: clientId, session: session ? '1' : undefined });
-  // A gateway of 2.0.0 or earlier sends no data.
-  const lost = data?.dropped ? `; ${data.dropped} messages have ended with its session` : '';
-  const done =
-    data?.disconnected === false ? (data.session_ended ? 'session ended' : 'it was not connected') : 'disconnected';
+  const lost = data.dropped > 0 ? `; ${data.dropped} messages have ended with its session` : '';
+  const done = data.disconnected ? 'disconnected' : data.session_ended ? 'session ended' : 'it was not connected';
   say(work, { client_id: clientId, kicked: true }, `${done}${lost}\n`);
 }
 

@@ -13,7 +13,6 @@ import {
   confirmFacts,
   cutLines,
   differenceLines,
-  otherWarnings,
   say,
   type Work,
 } from './work.ts';
@@ -25,7 +24,7 @@ const TRIAL_OPTION = ['--trial <id>', 'the id of the trial, as `ctl status` show
 
 export function reloadText(report: Partial<ReloadReportJson> = {}): string {
   const list = (names: readonly string[] = []): string => (names.length > 0 ? names.join(' ') : '-');
-  const { dry_run: isDry = false, restarts = [], disconnects = [], cuts = [] } = report;
+  const { dry_run: isDry = false, restarts = [], disconnects = [], cuts = [], warnings = [] } = report;
   const whole = [report.failed, report.need_restart].every((names) => list(names) === '-');
   const { users_added: added = 0, users_removed: gone = 0, users_changed: changed = 0 } = report;
   return (
@@ -38,7 +37,7 @@ export function reloadText(report: Partial<ReloadReportJson> = {}): string {
       ...(isDry ? disconnects : []).map(({ client_id, reason }) => ['client', `${client_id}: ${reason}`] as const),
       ...cuts.map(({ text }) => ['cut', text] as const),
       ['need a restart', list(report.need_restart)],
-      ...otherWarnings(report).map((text) => ['warning', text] as const),
+      ...warnings.map((text) => ['warning', text] as const),
       ...(isDry ? [] : [['failed', list(report.failed)] as const]),
       ...confirmFacts(report.confirm_in_ms, report.trial),
     ]) +
@@ -56,7 +55,7 @@ async function restart(work: Work, options: CautionOptions): Promise<void> {
       .map(([, text]) => `${text}\n`)
       .join('');
   if (options.dryRun === true) return say(work, data, reloadText(data));
-  const notes = [...cutLines(data.cuts), ...otherWarnings(data).map((text) => `warning: ${text}`)];
+  const notes = [...cutLines(data.cuts), ...(data.warnings ?? []).map((text) => `warning: ${text}`)];
   if (!work.json) for (const note of notes) say(work, null, `${note}\n`);
   if (work.client.isTrusted) return say(work, data, `restarting\n${waiting(data.confirm_in_ms)}`);
   for (const endMs = performance.now() + (data.confirm_in_ms ?? 0) + RETURN_MS; performance.now() < endMs; ) {

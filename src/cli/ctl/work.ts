@@ -137,11 +137,6 @@ export function differenceLines(differences: readonly DifferenceJson[]): string[
   });
 }
 
-/** A site of 1.4.0 repeats its cuts as warnings. */
-export function otherWarnings({ warnings = [], cuts = [] }: Pick<KeptJson, 'warnings' | 'cuts'>): string[] {
-  return warnings.filter((warning) => !cuts.some(({ text }) => text === warning));
-}
-
 export function cutLines(cuts: readonly CutJson[] = []): string[] {
   return cuts.map(({ text }) => `cut: ${text}`);
 }
@@ -164,7 +159,7 @@ export function changeQuery({
 /** A result such as "created", plus where the change was saved and whether it must be confirmed. */
 export function outcome(word: string, data: KeptJson = {}): string {
   const { kept, note, differences = [], dry_run: isDry, restarts = [], confirm_in_ms: leftMs } = data;
-  const warned = otherWarnings(data).map((warning) => `warning: ${warning}`);
+  const warned = (data.warnings ?? []).map((warning) => `warning: ${warning}`);
   const lines = isDry
     ? [
         `not ${word}, this was a dry run`,

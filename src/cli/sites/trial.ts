@@ -10,7 +10,6 @@ import type { SiteReport, SiteRow } from '../../admin/sites/report.ts';
 import { errorText } from '../../base/errors.ts';
 import { PHRASES } from '../../base/text/phrases.ts';
 import { durationText } from '../ctl/table.ts';
-import { otherWarnings } from '../ctl/work.ts';
 import { randomId, SiteUnreachable } from './call.ts';
 import type { SiteChange } from './change.ts';
 
@@ -85,7 +84,7 @@ export class SiteTrial {
       const detail = restarted === '' ? changes : `${changes}; would restart ${restarted}`;
       const warnings = [
         ...(clients_dropped ? [`it would disconnect ${clients_dropped} of its clients`] : []),
-        ...otherWarnings(found),
+        ...(found.warnings ?? []),
       ];
       const seen = { cuts, differences, warnings, missing };
       return cuts.length === 0 || allowLockout

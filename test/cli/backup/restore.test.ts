@@ -124,10 +124,6 @@ test('a damaged or forged backup changes nothing', async () => {
     ['does not name', moveTo(`../${path.basename(outside)}/evil`)],
     ['does not name', moveTo('tidegate.d/evil.mjs')],
     ['does not name', moveTo('data/t.db-wal')],
-    [
-      'run the install.sh',
-      () => [rmSync(list), cpSync(plant.at(MAIN_FILE), `${plant.backup}/saved/etc/tidegate.toml`)],
-    ],
   ];
   for (const [text, spoil] of cases) {
     rmSync(plant.backup, { recursive: true });
