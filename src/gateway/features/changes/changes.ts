@@ -333,7 +333,7 @@ export class ConfigChanges {
     const result = await this.current.apply(next, { reread, dryRun: true, isReload: paths === undefined });
     if (!result.ok) return result;
     const warnings = [...new Set([...warningsOf(result.report), ...own])];
-    const newWarnings = [...new Set([...doubts, ...newWarningsOf(before, next.effective, warningsOf(result.report))])];
+    const newWarnings = newWarningsOf(before, next.effective, warningsOf(result.report), doubts);
     const differences = differencesOf(before, next.effective);
     return { ok: true, report: { ...result.report, ...report, warnings, newWarnings, differences } };
   }
@@ -352,11 +352,11 @@ export class ConfigChanges {
     if (!result.ok) return result;
     // An edit reports only what it has to.
     const own = reread || trials.asked?.request.needsConfirmation ? result.report : {};
-    const newWarnings = newWarningsOf(before.effective, proposal.next.effective, warningsOf(own));
+    const newWarnings = newWarningsOf(before.effective, proposal.next.effective, warningsOf(own), doubts);
     const report: JsonObject = {
       ...own,
       ...(newWarnings.length > 0 ? { newWarnings } : {}),
-      ...(own?.warnings || doubts.length > 0 ? { warnings: [...warnings, ...warningsOf(own)] } : {}),
+      ...(own?.warnings || doubts.length > 0 ? { warnings: [...new Set([...warnings, ...warningsOf(own)])] } : {}),
       ...(keeps === undefined ? {} : { kept: current.keptFile }),
       ...proposal.report,
     };

@@ -20,11 +20,17 @@ export function differencesOf(before: Loaded, after: Loaded): DifferenceJson[] {
   });
 }
 
-/** Of the warnings of a dry run, those that the running configuration does not have, without their places. */
-export function newWarningsOf(before: Loaded, after: Loaded, lines: readonly string[]): string[] {
+/** The doubts about a change, and those of its warnings that the running configuration lacks, without their places. */
+export function newWarningsOf(
+  before: Loaded,
+  after: Loaded,
+  lines: readonly string[],
+  doubts: readonly string[],
+): string[] {
   const known = before.warnings.map(problemText);
   const texts = new Map(after.warnings.map((one) => [formatProblem(one), problemText(one)]));
-  return lines.map((line) => texts.get(line) ?? line).filter((line) => !known.includes(line));
+  const fresh = lines.map((line) => texts.get(line) ?? line).filter((line) => !known.includes(line));
+  return [...new Set([...doubts, ...fresh])];
 }
 
 function written(value: TreeValue, key: Key<unknown> | undefined): string {
