@@ -5,6 +5,7 @@
 // the sentence says whose it is ("`bind` on a listener", "the proxy's `bind`"), the key must be in that section. Any
 // other name with an underscore must be a key or occur in the sources, as the fields of REST and the log do.
 import type { Key } from '../../src/config/schema/key.ts';
+import { NANOMQ_KEYS } from '../docs/nanomq-keys.ts';
 import type { LineViolation } from './width.ts';
 
 const OWNERS: Readonly<Record<string, string>> = {
@@ -23,6 +24,8 @@ const FOREIGN_NAME =
   /^(?:(?:tidegate|nodejs|rabbitmq|recv)_\w+|tcp_keepalive\w*|rp_filter|listen_addresses|topic_can)$/;
 /** These pages list the keys of another product. */
 const FOREIGN_PAGE = /\/from-\w+\.md$/;
+/** Some of these are rewritten before the schema sees them. */
+const FOREIGN_KEYS = new Set(NANOMQ_KEYS.flatMap(([, keys]) => keys.map((key) => key.replace('*', '<name>'))));
 
 /** Whether the path leads from this key to another. */
 function leadsOn(key: Key<unknown>, path: readonly string[]): boolean {
@@ -71,7 +74,7 @@ export function checkProseKeys(
       const isOwn = owner === undefined || isIn([root, ...blocksOf(sections[OWNERS[owner]])]);
       return isOwn ? [] : fault(`${name} is not a key of ${OWNERS[owner]}`);
     }
-    if (path.some((one) => FOREIGN_NAME.test(one))) return [];
+    if (path.some((one) => FOREIGN_NAME.test(one)) || (FOREIGN_PAGE.test(file) && FOREIGN_KEYS.has(name))) return [];
     const isKey = value !== undefined || (path.length > 1 && Object.hasOwn(sections, path[0]));
     const isUnknown = (one: string): boolean => one.includes('_') && !words.has(one);
     return isKey || (path.some(isUnknown) && !FOREIGN_PAGE.test(file)) ? fault(`${name} is not a key`) : [];

@@ -1,4 +1,5 @@
-// The keys of NanoMQ's reference, 0.25.7, as paths; `*` is a name that users choose. Used by moving.ts.
+// The keys of NanoMQ's reference, 0.25.7, as paths; `*` is a name that users choose. Used by moving.ts and by
+// the check of keys in prose.
 
 function below(path: string, keys: string): string[] {
   return keys.split(' ').map((key) => `${path}.${key}`);

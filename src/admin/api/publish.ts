@@ -47,15 +47,14 @@ const SLICE_MS = 4;
 /** How long to wait for a slow bridge or disk before reporting the outcome as unknown. */
 const ACCEPT_MS = 10_000;
 
-const CODING = v.picklist(['plain', 'base64']);
-const ENCODES = '`encoding = base64` publishes the base64 of the payload';
-const DECODES = '`decoding = base64` takes base64 off the payload';
+const coding = (description: string) =>
+  v.optional(annotated(v.picklist(['plain', 'base64']), { description }), 'plain');
 const FIELDS = v.strictObject({
   topic: v.optional(TOPIC_NAME),
   topics: v.optional(commaList(TOPIC_NAME, MAX_TOPICS)),
   payload: TEXT,
-  encoding: v.optional(annotated(CODING, { description: ENCODES }), 'plain'),
-  decoding: v.optional(annotated(CODING, { description: DECODES }), 'plain'),
+  encoding: coding('base64 puts base64 on: subscribers get the payload encoded'),
+  decoding: coding('base64 takes base64 off: subscribers get the decoded bytes, and `encoding` is ignored'),
   clientid: v.optional(v.pipe(FILLED, v.maxLength(65_535, 'at most 65535 characters')), CLIENT_ID),
   qos: v.optional(QOS, 0),
   retain: v.optional(v.union([FLAG, v.picklist([0, 1])], 'true or false'), false),
@@ -189,7 +188,7 @@ function inRequest(pointer: string): string {
 
 export const PUBLISH_ROUTES = [
   route('POST /mqtt/publish', {
-    text: `publishes a message to one or more topics; ${DECODES}, and ${ENCODES}`,
+    text: 'publishes a message to one or more topics',
     role: 'operator',
     body: PUBLISH,
     pointer: inRequest,

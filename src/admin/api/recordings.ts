@@ -154,7 +154,7 @@ export const RECORDING_ROUTES = [
       }),
   }),
   route('GET /recording/series', {
-    text: 'downsampled values from recorded payloads: count, min, max, mean and last of each step, for 10 topics with numbers',
+    text: 'recorded numbers, downsampled: count, min, max, mean and last of each step, for 10 topics with numbers',
     role: 'operator',
     ...OF_RECORDING,
     query: {
