@@ -311,7 +311,7 @@ test('a purge keeps a QoS 2 message that was sent before a restart', async () =>
   await first.publish(numbers(2));
   await first.stop();
   const g = await start(store);
-  expect(await g.ctl('queue', 'purge', 'client:slow')).toBe('2 dropped\n');
+  expect(await g.ctl('queue', 'purge', 'client:slow')).toMatch(/^2 dropped, 1 in flight kept; .*--session.*\n$/);
   expect(lines(await g.ctl('queue', 'export', 'client:slow'))).toMatchObject([{ qos: 2, state: 'received' }]);
 });
 
