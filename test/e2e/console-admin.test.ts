@@ -252,10 +252,13 @@ describe.skipIf(missing !== null)(`changes in the console${missing === null ? ''
       .getByText(/in use/i)
       .first()
       .waitFor();
-    const json = { code: 209, data: { failed: ['listeners'], need_restart: ['persistence'] } };
+    const json = {
+      code: 209,
+      data: { failed: ['listeners'], need_restart: ['persistence', 'log'], new_need_restart: ['persistence'] },
+    };
     await page.route('**/reload', (route) => route.fulfill({ json }));
     await page.getByRole('button', { name: 'Reload the file' }).click();
-    await page.getByText('Requires a restart: persistence').waitFor();
+    await page.getByText('Requires a restart: persistence', { exact: true }).waitFor();
     await page.getByText('Could not be applied: listeners').waitFor();
     expect(await page.getByText(/^Applied|file reloaded/).count()).toBe(0);
   });
