@@ -109,6 +109,25 @@ test.for(['', 'bridges.nng.push.w.spool = 1GB'])(
   },
 );
 
+test('once its stored messages have left, a slow worker gets no more room for live frames', async () => {
+  const site = await started(confOf('push', 'bridges.nng.push.w.send_buffer = 1MB'));
+  const { bound, broker, bridges } = site.gateway;
+  const camera = broker.attach({ clientId: 'c', username: null, kind: 'api', bridge: null, trusted: true });
+  const film = (count: number): void => {
+    for (let i = 0; i < count; i++) camera.publish('in/b', Buffer.alloc(100_000, '1'), 0, 100_000, 0, false);
+  };
+  await publishAll(bound[0].port, 'in/a', ['0']);
+  film(9);
+  const puller = new Puller(`${site.folder}/w`);
+  onTestFinished(() => puller.close());
+  puller.dial();
+  await until(() => puller.isConnected);
+  puller.pace = 'hung';
+  await until(() => bridges.list()[0].waiting?.spooled === 0);
+  film(100);
+  expect(broker.queues.find('nng:push:w')?.bytes).toBeLessThan(3_000_000);
+});
+
 test('beyond its spare room it drops pictures and no alarms, and makes no device wait', async () => {
   const site = await started(confOf('push', 'persistence.max_size = 24MB'));
   const { bound, metrics } = site.gateway;

@@ -29,6 +29,7 @@ import { describe, type Forwarding, type ForwardRule, ForwardRules } from './for
 import { type BridgeParts, type PeerWatcher, queueName, type SpLink } from './link.ts';
 import { type FrameBytes, QueuedFrames } from './outgoing.ts';
 import { RetainedSender } from './retained.ts';
+import { ReturnAllowance } from './return-allowance.ts';
 import { FrameSender } from './sender.ts';
 import { Transients } from './transients.ts';
 import {
@@ -68,8 +69,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
   private keeping: BridgeKeeping = 'plain';
   /** Whether it is `storing` while the store takes messages. */
   private mayStore = false;
-  /** From a peer's return to stored messages, until the queue is empty or drops one. */
-  private isCatchingUp = false;
+  private readonly allowance = new ReturnAllowance();
   private greeted = false;
   private stopping = false;
   /** The socket's count of drops, as far as it has been reported. */
@@ -146,7 +146,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
 
   peerUp(pipe: PipeView | null): void {
     this.policy();
-    this.isCatchingUp = this.options.type !== 'pub' && this.queue.depth > this.transients.count;
+    if (this.options.type !== 'pub') this.allowance.begin(this.queue.depth - this.transients.count);
     // The peers of a push share the messages, so they get the retained ones only once.
     if (pipe !== null && (this.options.type !== 'push' || !this.greeted)) this.beginRetained(pipe);
     this.sender.peerUp(pipe);
@@ -282,7 +282,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
   }
 
   dropped(cause: QueueDrop, count: number, envelope: Envelope | Entry | null): void {
-    this.isCatchingUp &&= cause !== 'overflow';
+    if (cause === 'overflow') this.allowance.end();
     const reason = this.rules.dropped(cause, count, envelope, this.queue.bytes);
     // Which of the entries that were not read are transient is unknown.
     if (envelope === null) this.transients.removeAll(UNSPECIFIED_ERROR);
@@ -320,9 +320,10 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
   }
 
   private delivered(entry: Entry): void {
-    if (this.transients.of(entry)?.bytes !== 0) this.rules.forwarded(entry);
+    const transient = this.transients.of(entry);
+    if (transient?.bytes !== 0) this.rules.forwarded(entry);
     this.transients.remove(entry, SUCCESS, true);
-    this.isCatchingUp &&= this.queue.length > 0;
+    this.allowance.delivered(this.queue, transient === undefined);
   }
 
   // ---- inside
@@ -447,8 +448,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     const bytes = from.payloadEnd - from.payloadStart + ENTRY_BYTES;
     const shedding: Shedding = {
       maxBytes: sendBuffer,
-      // Behind the stored messages of an outage, live ones may take the spare memory.
-      burstBytes: this.isCatchingUp && !this.link.away ? Number.POSITIVE_INFINITY : this.socket?.kernelBytes,
+      burstBytes: (this.socket?.kernelBytes ?? 0) + (this.link.away ? 0 : this.allowance.bytes),
       // But for the spool ahead of them, these frames would wait in a peer's queue, so they get as much room as there.
       countsWire: this.hasSpool && overflow !== 'block' && !this.link.away,
       dropsNewest: overflow === 'drop_newest',
