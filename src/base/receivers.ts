@@ -9,7 +9,7 @@ export interface ReceiverSections {
     readonly cancelTimeoutMs: number;
     readonly batch: { readonly intervalMs: number };
   } | null;
-  readonly tables: readonly { readonly name: string; readonly commitIntervalMs: number }[];
+  readonly tables: readonly { readonly name: string; readonly commitIntervalMs: number | null }[];
 }
 
 /** The keys by which a rule chooses such a receiver; RuleConfig is compatible. */
@@ -88,7 +88,11 @@ export const TABLE_KIND: ReceiverKind = {
   deliveredMetric: 'tidegate_table_rows_total',
   droppedMetric: 'tidegate_table_dropped_total',
   configured: ({ tables }) =>
-    tables.map(({ name, commitIntervalMs }) => ({ party: `table:${name}`, filters: [], timeoutMs: commitIntervalMs })),
+    tables.map(({ name, commitIntervalMs }) => ({
+      party: `table:${name}`,
+      filters: [],
+      timeoutMs: commitIntervalMs ?? 0,
+    })),
   nameIn: ({ toTable }) => toTable,
 };
 

@@ -49,7 +49,7 @@ import { mayChooseResponseTopic } from './response-topic.ts';
 import { REFILL_MS } from './router/last-values.ts';
 import type { LastMessage } from './router/router.ts';
 import type { Routes } from './router/routes.ts';
-import { COUNTED_TOPICS, WINDOW_MS } from './router/topics.ts';
+import { WINDOW_MS } from './router/topics.ts';
 import { Caps } from './session/caps.ts';
 import { ConnectAttempts } from './session/connect/attempts.ts';
 import { Contests } from './session/connect/contest.ts';
@@ -96,7 +96,7 @@ export interface EngineOptions {
   /** Optional hook notified of each message written to a client. */
   readonly sentFor?: ((identity: Identity) => Sent) | null;
   /** Creates a custom router for the native engine. */
-  readonly newRoutes?: ((journal: Journal, clock: Clock, ledger: Ledger) => Routes) | null;
+  readonly newRoutes?: ((journal: Journal, clock: Clock, ledger: Ledger, cachedTopics?: number) => Routes) | null;
   /** Permissions of local clients and unclaimed sessions. */
   readonly localAccess: () => Access;
   /** Rights of restored sessions, wills and stored messages. */
@@ -315,7 +315,7 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
   traffic(): TopicTraffic {
     const { topics } = this.core.router;
     const { windowMs, totalMs } = topics;
-    return { limit: COUNTED_TOPICS, windowMs, totalMs, topics: topics.list(), others: topics.others() };
+    return { limit: topics.limit, windowMs, totalMs, topics: topics.list(), others: topics.others() };
   }
 
   lastMessage(topic: string, mostBytes: number): LastMessage | null {

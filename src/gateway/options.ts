@@ -28,6 +28,8 @@ const MB = 1024 * 1024;
 /** broker.profile = small: byte limits per client write buffer and per queue that is not stored. */
 const SMALL_WRITE_BUFFER = MB / 2;
 const SMALL_QUEUE_BYTES = 2 * MB;
+/** With 10,000 devices, the full caches of topics take about 19 MB more. */
+const SMALL_TOPICS = 2000;
 
 /** broker.coalesce, or its default for the profile. */
 export function coalesceMs({ broker }: Config): number {
@@ -107,6 +109,7 @@ export function sessionLimits(config: Config): SessionLimits {
     keptBudget: mqtt.keptBudget > 0 ? mqtt.keptBudget : budget,
     maxMatching: mqtt.maxMatchingFilters,
     lastValueBytes: Math.min(config.httpServer?.lastValues ?? 0, Math.floor(budget / (small ? 16 : 4))),
+    cachedTopics: small ? SMALL_TOPICS : undefined,
     outbox: {
       inflight: mqtt.maxInflightWindow,
       ...sessionQueues(config),

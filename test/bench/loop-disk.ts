@@ -3,14 +3,15 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync, rmSync } from 'node:fs';
 import path from 'node:path';
 
-/** The unit and the field of /sys/block/DEVICE/stat: Documentation/block/stat.rst of Linux. */
+/** The unit and the fields of /sys/block/DEVICE/stat: Documentation/block/stat.rst of Linux. */
 const SECTOR_BYTES = 512;
 const WRITTEN_SECTORS = 6;
+const FLUSHES = 15;
 
 const run = (program: string, ...words: string[]): string => execFileSync(program, words, { encoding: 'utf8' }).trim();
 
 export class LoopDisk {
-  private readonly folder: string;
+  readonly folder: string;
   private readonly device: string;
 
   /** Mounts a new disk on `folder`. */
@@ -25,10 +26,10 @@ export class LoopDisk {
   }
 
   /** Includes what was still in the page cache. */
-  writtenBytes(): number {
+  written(): { bytes: number; flushes: number } {
     run('sync', '-f', this.folder);
     const fields = readFileSync(`/sys/block/${this.device}/stat`, 'utf8').trim().split(/\s+/);
-    return Number(fields[WRITTEN_SECTORS]) * SECTOR_BYTES;
+    return { bytes: Number(fields[WRITTEN_SECTORS]) * SECTOR_BYTES, flushes: Number(fields[FLUSHES]) };
   }
 
   remove(): void {

@@ -176,7 +176,7 @@ async function measure(load: SiteLoad, options: SiteOptions): Promise<[string, n
       },
     ];
     // Only the second half counts, because the write-ahead logs grow at first, which costs more.
-    const blocksAtHalf = pause(minutes * 30_000).then(() => disk?.writtenBytes() ?? 0);
+    const blocksAtHalf = pause(minutes * 30_000).then(() => disk?.written() ?? { bytes: 0, flushes: 0 });
     const [beganMs, cpuBefore, bytesBefore] = [performance.now(), gateway.cpuSeconds(), gateway.diskBytes()];
     const disturb = async (): Promise<void> => {
       for (let i = 1; load.isRough && i * EVENT_EVERY_MS < minutes * 60_000; i++) {
@@ -193,7 +193,10 @@ async function measure(load: SiteLoad, options: SiteOptions): Promise<[string, n
     const share = (100 * (gateway.cpuSeconds() - cpuBefore)) / seconds;
     const perDay = (bytes: number): string => (((bytes / seconds) * 86_400) / 1e9).toFixed(1);
     const written = perDay(gateway.diskBytes() - bytesBefore);
-    const atDevice = disk === null ? '' : perDay(2 * (disk.writtenBytes() - (await blocksAtHalf)));
+    const [half, end] = [await blocksAtHalf, disk?.written()];
+    const atDevice = end
+      ? [perDay(2 * (end.bytes - half.bytes)), ((2 * (end.flushes - half.flushes)) / seconds).toFixed(0)]
+      : ['', ''];
     const missingIn = (found: Set<number>): number => devices.acknowledged.filter((one) => !found.has(one)).length;
     for (let ms = 0; ms < SETTLE_MS && missingIn(centre.readings) + missingIn(centre.results) > 0; ms += 500)
       await pause(500);
@@ -211,7 +214,7 @@ async function measure(load: SiteLoad, options: SiteOptions): Promise<[string, n
       written,
       worked.peakMb.toFixed(0),
       perDay(worked.bytes),
-      atDevice,
+      ...atDevice,
       devices.acknowledged.length,
       missing.join(' / '),
       stored.length - new Set(stored).size,
@@ -239,8 +242,8 @@ export async function siteLines(options: SiteOptions, loads = LOADS): Promise<st
   const rows = await Promise.all(runs);
   if (rows.some(([, missing]) => missing > 0)) process.exitCode = 1;
   return [
-    '| load | peak MB | of a core | GB a day | worker: peak MB | worker: GB a day | block device: GB a day | acknowledged readings | missing: rows / readings / results at the centre | rows twice |',
-    '|---|--:|--:|--:|--:|--:|--:|--:|--:|--:|',
+    '| load | peak MB | of a core | GB a day | worker: peak MB | worker: GB a day | block device: GB a day | flushes a second | acknowledged readings | missing: rows / readings / results at the centre | rows twice |',
+    '|---|--:|--:|--:|--:|--:|--:|--:|--:|--:|--:|',
     ...rows.map(([row]) => row),
   ];
 }

@@ -1,20 +1,28 @@
 // The rows of `make bench` for wear: what devices that report every few seconds cost the disk, with default settings.
-// Receivers answer after a round trip of 60 ms. Bytes are those that the process sends to the block layer.
+// Receivers answer after a round trip of 60 ms. Each load has ext4 on a loop device of its own, whose counters include
+// the file system's journal, so this needs root. A load that writes is counted from one checkpoint to another.
 //   npx tsx test/bench/wear.ts [SECONDS [WORD ...]]   the rows with one of the words; exit 1 if one is short
 import { randomBytes } from 'node:crypto';
-import { readFileSync, statSync } from 'node:fs';
+import { existsSync, statSync } from 'node:fs';
 import http from 'node:http';
 import net from 'node:net';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { generate, type Packet, parser } from 'mqtt-packet';
+import { tempFolder } from '../harness/folders.ts';
 import { KillGateway } from '../harness/kill-gateway.ts';
+import { canMount } from '../harness/mounts.ts';
 import { NngPeers } from '../harness/nng-peer.ts';
+import { poll } from '../harness/wait.ts';
 import { type Habit, playHabit } from './habits.ts';
+import { LoopDisk } from './loop-disk.ts';
 
 const ROUND_TRIP_MS = 60;
 const WARM_UP_MS = 10_000;
 const SECONDS = 60;
+/** The longest wait for a checkpoint. */
+const CHECKPOINT_MS = 180_000;
+const SIDE_BY_SIDE = 4;
 const PAYLOAD_BYTES = 200;
 const MOST_P99_MS = 300;
 
@@ -24,8 +32,8 @@ interface Load {
   readonly rate: number;
   /** GB a day. */
   readonly goal: number;
-  readonly to: 'uplink' | 'nowhere' | 'webhook' | 'session' | 'work';
-  readonly qos?: 2;
+  readonly to: 'uplink' | 'nowhere' | 'webhook' | 'session' | 'work' | 'rules';
+  readonly qos?: 0 | 2;
   /** Without it, a 3.1.1 remote gets a small window around QoS 2, and a full window is committed at once. */
   readonly maxInflight?: number;
   readonly retain?: true;
@@ -50,7 +58,24 @@ function atBothRates(name: string, goals: [number, number], more: Partial<Load>)
   }));
 }
 
+/** 100 devices, each with a reading a second for one rule. */
+function ruled(name: string, goal: number, rule: string, more: Partial<Load> = {}): Load {
+  const table = rule.includes('to_table') ? 'tables.rows { path = "{disk}/rows.db", keep = 60s }' : '';
+  const settings = `rules.r { from = "plant/+", ${rule} }\n${table}`;
+  return { name, devices: 100, rate: 100, goal, to: 'rules', settings, ...more };
+}
+
+/** Until `keep` has begun to delete. */
+const DELETING = { warmUpMs: 70_000 };
+const FIELDS = 'heat = "payload.heat", power = "payload.power", state = "payload.state"';
+const WINDOW = 'window = 1m, value = "payload.heat", to = "minute/{1}"';
+
 const LOADS: readonly Load[] = [
+  ruled('whole payloads into a table', 16, 'to_table = rows, set { topic = topic, payload = rawPayload }', DELETING),
+  ruled('three fields into a table', 11, `to_table = rows, set { topic = topic, ${FIELDS} }`, DELETING),
+  ruled('windows of a minute', 5.5, WINDOW),
+  ruled('windows of a minute, QoS 0', 1, WINDOW, { qos: 0 }),
+  ruled('`throttle = 1m`', 6, 'throttle = 1m, to = "minute/{1}"'),
   { name: 'uplink online', devices: 100, rate: 20, goal: 0.5, to: 'uplink' },
   { name: 'uplink online', ...AT_200, goal: 1, to: 'uplink' },
   { name: 'uplink online', devices: 2000, rate: 2000, goal: 5, to: 'uplink' },
@@ -97,10 +122,11 @@ function confOf({ to, qos, maxInflight, settings = '' }: Load, port: number): st
     nowhere: uplink('plant/#'),
     webhook: `webhook { url = "http://127.0.0.1:${port}/", events = [{ event = on_message_publish, topic = "plant/#" }] }`,
     session: '',
+    rules: '',
     work: `${uplink('result/#')}\nbridges.nng.req.w { enable = true, req_url = "ipc://{dir}/w.ipc",
       work = [{ local_topic = "plant/#", result_topic = "result/{1}" }] }`,
   };
-  return `listeners.tcp { bind = "127.0.0.1:0" }\npersistence.path = "{dir}/db"\nlog.level = info\n${receivers[to]}
+  return `listeners.tcp { bind = "127.0.0.1:0" }\npersistence.path = "{disk}/db"\nlog.level = info\n${receivers[to]}
 ${settings}`;
 }
 
@@ -120,24 +146,20 @@ function answerTo(packet: Packet): Packet | null {
   return cmd === 'publish' && packet.qos > 0 ? { cmd: packet.qos === 1 ? 'puback' : 'pubrec', messageId } : null;
 }
 
-/** Sectors written to the device under `folder` by all processes, as bytes; NaN if it is not known. */
-function deviceBytes(folder: string): number {
-  const { dev } = statSync(folder);
-  try {
-    return (
-      512 *
-      Number(
-        readFileSync(`/sys/dev/block/${dev >> 8}:${dev & 255}/stat`, 'utf8')
-          .trim()
-          .split(/ +/)[6],
-      )
-    );
-  } catch {
-    return Number.NaN;
-  }
+/** Waits until SQLite next copies the write-ahead log into one of these files. */
+async function nextCheckpoint(files: readonly string[]): Promise<void> {
+  const changedMs = (): number | undefined => files.filter(existsSync).map((file) => statSync(file).mtimeMs)[0];
+  const before = changedMs();
+  await poll(() => changedMs() !== before, { patienceMs: CHECKPOINT_MS, everyMs: 100 });
+  await sleep(500);
 }
 
-async function measure(root: string, load: Load, seconds: number, workers: NngPeers) {
+function reading(number: number): string {
+  const head = `{"heat":${(20 + Math.random() * 10).toFixed(1)},"power":${number},"state":"running","x":"`;
+  return `${(head + randomBytes(PAYLOAD_BYTES / 2).toString('hex')).slice(0, PAYLOAD_BYTES - 2)}"}`;
+}
+
+async function measure(root: string, load: Load, leastSeconds: number, workers: NngPeers) {
   const { devices, rate, to, qos = 1, retain = false, habit, slowedTo = rate } = load;
   const ending = new AbortController();
   let playing: Promise<void> | null = null;
@@ -158,7 +180,8 @@ async function measure(root: string, load: Load, seconds: number, workers: NngPe
   };
   const server = to === 'webhook' ? http.createServer(hook) : net.createServer(receive);
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
-  const conf = confOf(load, (server.address() as net.AddressInfo).port);
+  const disk = new LoopDisk(tempFolder());
+  const conf = confOf(load, (server.address() as net.AddressInfo).port).replaceAll('{disk}', disk.folder);
   if (to === 'nowhere') server.close();
   const gateway = new KillGateway({ main: path.join(root, 'dist/main.js'), remove: () => {} }, conf);
   const connect = (clientId: string, clean: boolean): net.Socket => {
@@ -170,7 +193,7 @@ async function measure(root: string, load: Load, seconds: number, workers: NngPe
   const device = (number: number): void => {
     const sentMs = new Map<number, number>();
     let messageId = 0;
-    const socket = listen(connect(`dev${number}`, qos === 1), ({ cmd, messageId: id = 0 }) => {
+    const socket = listen(connect(`dev${number}`, qos < 2), ({ cmd, messageId: id = 0 }) => {
       if (cmd === 'puback' || cmd === 'pubrec') waits.push(performance.now() - (sentMs.get(id) ?? 0));
       if (cmd === 'pubrec') socket.write(generate({ cmd: 'pubrel', messageId: id }));
     });
@@ -178,7 +201,8 @@ async function measure(root: string, load: Load, seconds: number, workers: NngPe
     const report = (count: number): void => {
       messageId = (count % 65_535) + 1;
       sentMs.set(messageId, performance.now());
-      const payload = randomBytes(PAYLOAD_BYTES / 2).toString('hex');
+      const payload = reading(count);
+      if (qos === 0) waits.push(0);
       socket.write(
         generate({ cmd: 'publish', topic: `plant/dev${number}`, payload, qos, retain, dup: false, messageId }),
       );
@@ -204,19 +228,19 @@ async function measure(root: string, load: Load, seconds: number, workers: NngPe
     for (let number = 0; habit === undefined && number < devices; number++)
       timers[number] = setTimeout(device, (Math.random() * 1000 * devices) / rate, number);
     await sleep(load.warmUpMs ?? WARM_UP_MS);
-    const counters = (): number[] => [
-      Number(/^write_bytes: (\d+)/m.exec(readFileSync(`/proc/${gateway.pid}/io`, 'utf8'))?.[1]),
-      deviceBytes(gateway.folder),
-    ];
-    const before = counters();
+    const files = load.goal > 1 ? [`${disk.folder}/rows.db`, `${disk.folder}/db`] : null;
+    if (files !== null) await nextCheckpoint(files);
+    const [before, beganMs] = [disk.written(), performance.now()];
     [waits, arrived] = [[], 0];
-    await sleep(seconds * 1000);
-    const [day, deviceDay] = counters().map((bytes, i) => (((bytes - before[i]) / seconds) * 86_400) / 1e9);
+    await sleep(leastSeconds * 1000);
+    if (files !== null) await nextCheckpoint(files);
+    const [after, seconds] = [disk.written(), (performance.now() - beganMs) / 1000];
+    const day = (((after.bytes - before.bytes) / seconds) * 86_400) / 1e9;
     const p99Ms = waits.sort((a, b) => a - b)[Math.floor(waits.length * 0.99)];
-    const reached = Math.min(waits.length, to === 'nowhere' ? waits.length : arrived) / seconds;
+    const reached = Math.min(waits.length, to === 'nowhere' || to === 'rules' ? waits.length : arrived) / seconds;
     return {
       day,
-      deviceDay,
+      flushes: (after.flushes - before.flushes) / seconds,
       p99Ms,
       reached,
       met: day <= load.goal && p99Ms <= MOST_P99_MS && reached >= 0.95 * slowedTo,
@@ -228,35 +252,37 @@ async function measure(root: string, load: Load, seconds: number, workers: NngPe
     for (const socket of sockets) socket.destroy();
     await workers.clear();
     await gateway.remove();
+    disk.remove();
     server.close();
   }
 }
 
 export async function wearLines(root: string, seconds = SECONDS, words: readonly string[] = []): Promise<string[]> {
-  const workers = new NngPeers('rep-worker.c');
-  const lines = [
-    '| load | messages a second | GB a day | with the file system | PUBACK p99 |',
-    '|---|--:|--:|--:|--:|',
-  ];
-  try {
-    for (const load of LOADS) {
-      const { name, rate, to } = load;
-      if (words.length > 0 && !words.some((word) => `${name} ${rate}/s`.includes(word))) continue;
-      if (to === 'work' && workers.missing !== null) continue;
-      const { day, deviceDay, p99Ms, reached, met } = await measure(root, load, seconds, workers);
-      const cells = [
-        name,
-        load.slowedTo === undefined ? rate.toLocaleString('en') : `${Math.round(reached)} of ${rate}`,
-        day.toFixed(1),
-        deviceDay.toFixed(1),
-        p99Ms === 0 ? '-' : `${p99Ms.toFixed(0)} ms`,
-      ];
-      lines.push(`| ${cells.join(' | ')}${met ? '' : ' (short)'} |`);
-      console.error(lines.at(-1));
-      if (!met) process.exitCode = 1;
-    }
-  } finally {
-    await workers.remove();
+  if (!canMount()) return ['The wear is measured at loop devices, which needs root.'];
+  const lines = ['| load | messages a second | GB a day | flushes a second | PUBACK p99 |', '|---|--:|--:|--:|--:|'];
+  const isChosen = ({ name, rate }: Load): boolean =>
+    words.length === 0 || words.some((word) => `${name} ${rate}/s`.includes(word));
+  const rowOf = async (load: Load): Promise<string[]> => {
+    const { name, rate, to } = load;
+    const workers = new NngPeers('rep-worker.c');
+    if (to === 'work' && workers.missing !== null) return [];
+    const { day, flushes, p99Ms, reached, met } = await measure(root, load, seconds, workers).finally(() =>
+      workers.remove(),
+    );
+    const cells = [
+      name,
+      load.slowedTo === undefined ? rate.toLocaleString('en') : `${Math.round(reached)} of ${rate}`,
+      day.toFixed(1),
+      flushes.toFixed(1),
+      p99Ms === 0 ? '-' : `${p99Ms.toFixed(0)} ms`,
+    ];
+    if (!met) process.exitCode = 1;
+    return [`| ${cells.join(' | ')}${met ? '' : ' (short)'} |`];
+  };
+  for (const loads = LOADS.filter(isChosen); loads.length > 0; ) {
+    const rows = (await Promise.all(loads.splice(0, SIDE_BY_SIDE).map(rowOf))).flat();
+    console.error(rows.join('\n'));
+    lines.push(...rows);
   }
   return lines;
 }

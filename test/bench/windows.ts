@@ -1,7 +1,6 @@
-// The rows of `make bench` for windows and `throttle`: processor time flat out, many series that close together, and
-// wear. The gateway has a store; mosquitto and windows-script.py do the same job in memory. Linux only.
-//   npx tsx test/bench/windows.ts [--only flat,closing,wear] [--rounds N] [--node=ARGS] [--before BUILT_TREE]
-// --before adds the wear of `throttle` in another build.
+// The rows of `make bench` for windows: processor time flat out, and many series that close together.
+// The gateway has a store; mosquitto and windows-script.py do the same job in memory. Linux only.
+//   npx tsx test/bench/windows.ts [--only flat,closing] [--rounds N] [--node=ARGS]
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import path from 'node:path';
@@ -24,7 +23,6 @@ const [WARM_UP_READINGS, READINGS] = [2000, 3000];
 const MANY_SERIES = 100_000;
 /** Long enough for a reading of each of them. */
 const CLOSING_SECONDS = 20;
-const WEAR_SECONDS = 60;
 export const ECHO = 'rules.echo { from = ping, to = pong }';
 
 interface WindowWay {
@@ -182,50 +180,13 @@ async function closingLine(way: WindowWay): Promise<string> {
   });
 }
 
-/** GB a day, while each device reports once a second. */
-async function wearOf(root: string, rules: string, qos: 0 | 1): Promise<number> {
-  return Site.with([await Server.gateway(root, [], `${SERVICE}\n${ECHO}\n${rules}`)], async (site) => {
-    const beganMs = performance.now();
-    const play = async (from: number, to: number): Promise<void> => {
-      for (let n = from * DEVICES; n < to * DEVICES; n++) {
-        await pause(Math.max(0, beganMs + (n * 1000) / DEVICES - performance.now()));
-        site.fleet[n % DEVICES].wire.write(reading(n % DEVICES, Math.floor(n / DEVICES), qos));
-      }
-    };
-    await play(0, 15);
-    const before = site.sum((one) => one.diskBytes());
-    await play(15, 15 + WEAR_SECONDS);
-    return ((site.sum((one) => one.diskBytes()) - before) * 86_400) / WEAR_SECONDS / 1e9;
-  });
-}
-
-async function wearLines(root: string, before?: string): Promise<string[]> {
-  const table = `tables.raw.path = "{dir}/raw.db"
-    rules.raw { from = "plant/+", set { topic = topic, heat = "payload.heat" }, to_table = raw }`;
-  const throttle = 'rules.slow { from = "plant/+", throttle = 1m, to = "minute/{1}" }';
-  const loads: [text: string, root: string, rules: string, qos: 0 | 1][] = [
-    ['a table with every reading, QoS 1', root, table, 1],
-    ['windows of a minute, QoS 1; the goal is a third of the table', root, windowRule(60), 1],
-    ['windows of a minute, QoS 0', root, windowRule(60), 0],
-    ['`throttle = 1m`, QoS 1', root, throttle, 1],
-    ['`throttle = 1m`, QoS 0', root, throttle, 0],
-  ];
-  if (before !== undefined) loads.push(['`throttle = 1m`, QoS 1, in the other build', before, throttle, 1]);
-  const figures = await Promise.all(loads.map(([, ...load]) => wearOf(...load)));
-  return [
-    '| 100 devices, 100 readings a second | GB a day |',
-    '|---|--:|',
-    ...loads.map(([text], i) => `| ${text} | ${figures[i].toFixed(2)} |`),
-  ];
-}
-
 /** @param mosquitto its program, if it is to be compared */
 export async function windowLines(
   root: string,
   nodeArgs: readonly string[],
   mosquitto: string | null,
   rounds: number,
-  { only = 'flat,closing,wear', before }: { only?: string; before?: string } = {},
+  { only = 'flat,closing' }: { only?: string } = {},
 ): Promise<string[]> {
   const ways = waysOf(root, nodeArgs, mosquitto);
   const lines = only.includes('flat') ? [...(await flatLines(ways, rounds)), ''] : [];
@@ -237,12 +198,12 @@ export async function windowLines(
     for (const way of ways) lines.push(await closingLine(way));
     lines.push('');
   }
-  return only.includes('wear') ? [...lines, ...(await wearLines(root, before))] : lines;
+  return lines;
 }
 
 if (process.argv[1] === import.meta.filename) {
   const text = { type: 'string' } as const;
-  const { values } = parseArgs({ options: { only: text, before: text, node: text, rounds: text } });
+  const { values } = parseArgs({ options: { only: text, node: text, rounds: text } });
   const [root, nodeArgs] = [path.join(import.meta.dirname, '../..'), values.node?.split(' ') ?? []];
   console.log(
     (await windowLines(root, nodeArgs, programPath('mosquitto'), Number(values.rounds ?? 3), values)).join('\n'),

@@ -54,7 +54,8 @@ test.each(Object.entries(ABSENT))('a message for %s is acknowledged only after t
 });
 
 test.skipIf(noSqlite)('a row of QoS 2 is written only once the store has it (needs sqlite3)', async () => {
-  const plant = await Plant.with(`tables.once.path = "{dir}/rows.db", tables.witness.path = "{dir}/rows.db"
+  const plant = await Plant.with(`tables.once { path = "{dir}/rows.db", commit_interval = 100ms }
+    tables.witness { path = "{dir}/rows.db", commit_interval = 100ms }
     rules.once { from = once, to_table = once }, rules.witness { from = witness, to_table = witness }`);
   const rows = (table: string): unknown[] => payloadsIn(join(plant.folder, 'rows.db'), table);
   const written = (table: string, count: number) => until(() => plant.run(10).then(() => rows(table).length >= count));

@@ -1,7 +1,10 @@
 // The limits of broker.profile = small.
-import { expect, test } from 'vitest';
+import { connectAsync } from 'mqtt';
+import { expect, onTestFinished, test } from 'vitest';
 import { loadConfig } from '../../src/config/load.ts';
 import { sessionLimits } from '../../src/gateway/options.ts';
+import { testGateway } from '../harness/gateway.ts';
+import { untilCount } from '../harness/wait.ts';
 
 const MB = 1024 * 1024;
 
@@ -27,4 +30,20 @@ test('"unlimited" becomes a limit only in the memory of a small machine, not on 
   expect([small.queueBytes, small.memoryQueueBytes]).toEqual([0, 2 * MB]);
   const normal = limits('mqtt.max_mqueue_bytes=0').outbox;
   expect([normal.queueBytes, normal.memoryQueueBytes]).toEqual([0, undefined]);
+});
+
+test.for([
+  ['small', true],
+  ['normal', false],
+] as const)('profile = %s delivers 5,000 topics, and counts only 2,000: %s', async ([profile, isCut]) => {
+  const { gateway, port, stop } = await testGateway(`listeners.tcp.bind = "127.0.0.1:0", broker.profile = ${profile}`);
+  onTestFinished(stop);
+  const client = await connectAsync(`mqtt://127.0.0.1:${port}`, { reconnectPeriod: 0 });
+  onTestFinished(() => void client.end(true));
+  const got: string[] = [];
+  await client.on('message', (topic) => got.push(topic)).subscribeAsync('t/#');
+  const topics = Array.from({ length: 10_000 }, (_, i) => `t/${i % 5000}`);
+  for (const topic of topics) client.publish(topic, '');
+  await untilCount(() => got.length, topics.length);
+  expect([got, [...gateway.broker.traffic!().topics].length === 2000]).toEqual([topics, isCut]);
 });

@@ -15,7 +15,14 @@ afterEach(async () => {
 const SOURCE = { file: '', line: 0, column: 0 };
 
 function config(path: string): PersistenceConfig {
-  const settings = { sync: 'ack', ackDelayMs: 0, intervalMs: 100, maxSize: 1 << 20, onCorrupt: 'start' } as const;
+  const settings = {
+    sync: 'ack',
+    ackDelayMs: 0,
+    commitGapMs: 0,
+    intervalMs: 100,
+    maxSize: 1 << 20,
+    onCorrupt: 'start',
+  } as const;
   const alone = { url: '', passwordFile: null, broker: 'default', node: '', leaseMs: 10_000 };
   return { ...settings, ...alone, enable: true, path, origin: 'persistence', source: SOURCE };
 }

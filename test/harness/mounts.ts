@@ -10,13 +10,14 @@ export function canMount(): boolean {
 
 /** An ext4 on a loop device. */
 export class TestDisk {
-  private readonly home = tempFolder();
-  readonly folder = join(this.home, 'mounted');
+  readonly folder: string;
+  private readonly home: string;
+  private readonly image: string;
 
-  private readonly image = join(this.home, 'image');
-
-  constructor(megabytes = 96) {
-    const { image } = this;
+  /** @param home an empty folder for its image */
+  constructor(megabytes = 96, home = tempFolder()) {
+    const image = join(home, 'image');
+    [this.home, this.image, this.folder] = [home, image, join(home, 'mounted')];
     writeFileSync(image, '');
     truncateSync(image, megabytes << 20);
     mkdirSync(this.folder);
@@ -51,6 +52,19 @@ export class TestDisk {
       stdio: 'ignore',
     });
     execFileSync('mount', ['-o', 'loop,nobarrier', this.image, this.folder]);
+  }
+
+  /** Loses what the device has not been sent. No file may be open. */
+  cutPower(): void {
+    execFileSync('cp', ['image', 'copy'], { cwd: this.home });
+    execFileSync('umount', ['-l', this.folder]);
+    execFileSync('mv', ['copy', 'image'], { cwd: this.home });
+    execFileSync('mount', ['-o', 'loop,nobarrier', this.image, this.folder]);
+  }
+
+  /** Whether the device fails every write. Its image must lie on another TestDisk. */
+  breakDevice(isBroken: boolean): void {
+    execFileSync('chattr', [isBroken ? '+i' : '-i', this.image]);
   }
 
   restore(): void {

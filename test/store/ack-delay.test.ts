@@ -26,10 +26,10 @@ interface Manner {
   readonly topic?: string;
 }
 
-async function site(ackDelayMs = DELAY_MS, limits: RoomLimits = {}) {
+async function site(ackDelayMs = DELAY_MS, limits: RoomLimits = {}, commitGapMs = 0) {
   const clock = new FakeClock();
   const disk = new Disk();
-  const { journal, metrics } = testJournal(storePath(), { clock, ackDelayMs });
+  const { journal, metrics } = testJournal(storePath(), { clock, ackDelayMs, commitGapMs });
   const room = new Room({ clock, journal, limits });
   await disk.mount(() => room.broker.start());
   const run = async (ms: number): Promise<void> => {
@@ -39,7 +39,7 @@ async function site(ackDelayMs = DELAY_MS, limits: RoomLimits = {}) {
     }
   };
   onTestFinished(async () => {
-    await Promise.all([room.stop(), run(20)]);
+    await Promise.all([room.stop(), run(20 + 2 * commitGapMs)]);
     disk.close();
   });
   const commits = (): number => metrics.value('tidegate_store_batches_total') ?? 0;
@@ -113,6 +113,20 @@ async function site(ackDelayMs = DELAY_MS, limits: RoomLimits = {}) {
 
   return { room, run, commits, receiver, publisher, fleet, measure, waits };
 }
+
+describe('commit_gap', () => {
+  test.each([1, 20])('lets %i devices that wait share one commit in each gap', async (devices) => {
+    const s = await site(DELAY_MS, {}, 100);
+    // The gap also holds for the commits of a new session.
+    await Promise.all([s.receiver(null), s.run(400)]);
+    for (let i = 0; i < devices; i++) await s.publisher({ window: 1, roundTripMs: 1 + i }, i);
+    const seen = await s.measure(1000, 2000);
+    expect(seen.commits).toBeLessThanOrEqual(2000 / 100);
+    expect(seen.acknowledged).toBe(seen.commits * devices);
+    expect(seen.commits).toBeGreaterThanOrEqual(Math.floor((2000 - DELAY_MS) / (100 + COMMIT_MS)));
+    expect(seen.longestMs).toBeLessThanOrEqual(DELAY_MS + COMMIT_MS);
+  });
+});
 
 describe('devices that report now and then', () => {
   test.each([1, 60, 200])('cost no commit if the receiver acknowledges after %i ms', async (afterMs) => {

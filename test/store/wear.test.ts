@@ -55,12 +55,12 @@ describe('the rate', () => {
     {
       others: 0,
       waiters: ['a', 'b', 'b'].map(client),
-      cause: { change: 'listeners.tcp.plant.delay_acks', clients: 'b, a' },
+      cause: { change: 'persistence.commit_gap or listeners.tcp.plant.delay_acks', clients: 'b, a' },
     },
     {
       others: 0,
       waiters: [{ ...client('rest'), kind: 'api' as const }],
-      cause: { change: 'persistence.sync', clients: 'rest' },
+      cause: { change: 'persistence.commit_gap or persistence.sync', clients: 'rest' },
     },
   ])('causes one warning that names $cause.change', ({ others, waiters, cause }) => {
     const { warnings, write } = writing();

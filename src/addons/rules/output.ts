@@ -128,9 +128,10 @@ export class RuleOutput implements Flushable {
 
   /** The acknowledgement of `input` then waits until the result is safe. */
   send(result: ResultContent, source: ResultSource, input: Publication | null): void {
+    const delayMs = input !== null && input.qos > 0 ? input.delayMs : UNHURRIED;
     if (input?.trail) this.note(input.trail, result.topic);
     if (this.publishes) this.defer(result, source, input);
-    else if (this.offer(result, source.qos, input ?? NO_CAUSE, 0, source.arrived ?? this.arrivalOf(input))) {
+    else if (this.offer(result, source.qos, input ?? NO_CAUSE, delayMs, source.arrived ?? this.arrivalOf(input))) {
       this.counts.passed.value++;
       const { held, stored } = this.output;
       // The publisher waits for a queue's commit or for room in it, as it does without a rule.

@@ -27,6 +27,8 @@ export abstract class SinkSender implements DispatchTarget {
   protected onIdle: (() => void) | null = null;
   private readonly limits: BatchLimits;
   private filling: Timer | null = null;
+  /** When `filling` ends. */
+  private dueMs = 0;
 
   constructor(queue: Queue, clock: Clock, limits: BatchLimits) {
     this.queue = queue;
@@ -73,9 +75,22 @@ export abstract class SinkSender implements DispatchTarget {
     return this.isOverdue || this.state === 'draining' || length >= this.limits.size || bytes >= BATCH_BYTES;
   }
 
+  /** For the batch that begins now. */
+  protected get intervalMs(): number {
+    return this.limits.intervalMs;
+  }
+
   protected awaitInterval(): void {
-    if (this.isOverdue || this.state !== 'running') return;
-    this.filling ??= this.clock.after(this.limits.intervalMs, () => {
+    if (!this.isOverdue && this.filling === null) this.sendWithin(this.intervalMs);
+  }
+
+  /** Ends the interval within this time. */
+  protected sendWithin(ms: number): void {
+    const dueMs = this.clock.mono() + ms;
+    if (this.isOverdue || this.state !== 'running' || (this.filling !== null && this.dueMs <= dueMs)) return;
+    this.filling?.cancel();
+    this.dueMs = dueMs;
+    this.filling = this.clock.after(ms, () => {
       this.filling = null;
       this.isOverdue = true;
       this.dispatcher.pump();

@@ -22,15 +22,25 @@ const REASON_CHARACTERS = 300;
 const RETRY = { firstMs: 500, maxMs: 30_000 } as const;
 /** Old rows are looked for whenever this part of `keep` has passed. */
 const AGEING = { part: 0.01, leastMs: 1000, maxMs: 3_600_000 } as const;
+/**
+ * Without `commit_interval`. Each commit wears the disk of an SQLite file, so its rows wait for `longestMs`, unless the
+ * store would have to write one of them before that. Such a batch is to be written `marginMs` before the store's time.
+ * If that leaves less than `leastMs` to gather rows, the store's commit is the cheaper one.
+ */
+const INTERVAL = { plainMs: 100, longestMs: 800, marginMs: 20, leastMs: 50 } as const;
 
 export interface TableSenderSettings {
-  readonly commitIntervalMs: number;
+  readonly commitIntervalMs: number | null;
+  /** null for an SQLite file. */
+  readonly server: string | null;
   readonly keepMs: number;
 }
 
 export interface TableSenderParts {
   readonly queue: Queue;
   readonly writer: RowWriter;
+  /** As in Journal. */
+  readonly ackDelayMs: number;
   readonly times: RowTimes;
   readonly ageing: Ageing;
   /** As in TrimOrder. */
@@ -58,6 +68,10 @@ export class TableSender extends SinkSender {
   private readonly fullRows: number;
   /** The call of the writer that is under way. */
   private call: Promise<void> | null = null;
+  /** Whether it times its commits by those of the store: see INTERVAL. */
+  private readonly followsStore: boolean;
+  /** How long a batch usually takes. */
+  private writeMs = 0;
   private needsTrim = false;
   /** It is time to look for rows that are older than `keep`. */
   private hasAged = false;
@@ -68,7 +82,8 @@ export class TableSender extends SinkSender {
 
   constructor(settings: TableSenderSettings, parts: TableSenderParts) {
     const size = parts.writer.batchRows ?? BATCH_ROWS;
-    super(parts.queue, parts.clock, { size, intervalMs: settings.commitIntervalMs });
+    super(parts.queue, parts.clock, { size, intervalMs: settings.commitIntervalMs ?? INTERVAL.plainMs });
+    this.followsStore = settings.commitIntervalMs === null && settings.server === null && parts.ackDelayMs > 0;
     this.fullRows = size;
     this.maxRows = size;
     this.settings = settings;
@@ -96,6 +111,13 @@ export class TableSender extends SinkSender {
   readable(): void {
     if (this.isDue) this.dispatcher.pump();
     else this.awaitInterval();
+  }
+
+  /** A row has been queued, which the store will write in `delayMs` unless the table has it by then. */
+  queued(delayMs: number): void {
+    if (!this.followsStore) return;
+    const spareMs = Math.min(delayMs, this.parts.ackDelayMs) - 2 * this.writeMs - INTERVAL.marginMs;
+    if (spareMs >= INTERVAL.leastMs) this.sendWithin(spareMs);
   }
 
   // ---- from the dispatcher
@@ -135,6 +157,13 @@ export class TableSender extends SinkSender {
   }
 
   // ---- when to write
+
+  /** Rows may wait long only where that costs neither room in the queue, nor the time of their publishers. */
+  protected override get intervalMs(): number {
+    const { queue } = this.parts;
+    const mayWait = this.followsStore && queue.accepting && !queue.diskFails && queue.roomBytes >= 2 * BATCH_BYTES;
+    return mayWait ? INTERVAL.longestMs : super.intervalMs;
+  }
 
   private get trims(): boolean {
     return this.state === 'running' && (this.needsTrim || (this.hasAged && this.failure === null));
@@ -176,7 +205,9 @@ export class TableSender extends SinkSender {
     const beganMs = clock.mono();
     this.retrying?.cancel();
     this.call = writer.write(this.rowsOf(batch)).then((outcome) => {
-      this.resize(batch.length, outcome, clock.mono() - beganMs);
+      const tookMs = clock.mono() - beganMs;
+      this.resize(batch.length, outcome, tookMs);
+      if (batch.length > 0 && outcome.problem === null) this.writeMs += (tookMs - this.writeMs) / 8;
       this.batch = [];
       this.batchBytes = 0;
       this.noteAges(outcome);

@@ -12,6 +12,7 @@ import {
   SqliteError,
   type Value,
 } from '../../store/sqlite/driver.ts';
+import { LogFlusher } from '../../store/sqlite/flusher.ts';
 import { type BoundValue, RowError } from './database.ts';
 
 /** A longer lock pauses the queue. The thread cannot be ended while it waits. */
@@ -31,6 +32,7 @@ const OPEN_FILES = '/proc/self/fd';
 
 interface OpenFile {
   readonly db: Database;
+  readonly flusher: LogFlusher;
   /** Without links: SQLite keeps its log beside the real file. */
   readonly path: string;
   readonly inode: number | undefined;
@@ -51,9 +53,12 @@ export class SqliteFile {
   }
 
   /** Errors name the file. */
-  use<T>(work: (db: Database) => T): T {
+  use<T>(work: (db: Database, flusher: LogFlusher) => T): T {
     try {
-      return work(this.connection());
+      const { db, flusher } = this.connection();
+      // A row that is found here leaves the queue as a repeat, so even a query needs all rows on disk.
+      flusher.mend();
+      return work(db, flusher);
     } catch (error) {
       throw error instanceof RowError ? error : new Error(`${this.path}: ${reasonOf(error)}`);
     }
@@ -91,18 +96,19 @@ export class SqliteFile {
     } catch {
       // The new file then gets a new log.
     }
+    open.flusher.close();
     closeAfterError(open.db);
   }
 
-  private connection(): Database {
+  private connection(): OpenFile {
     if (this.open === null) return this.connect();
-    if (inodeOf(this.path) === this.open.inode) return this.open.db;
+    if (inodeOf(this.path) === this.open.inode) return this.open;
     this.close();
     this.isReplaced = true;
     throw new Error('it was moved or deleted');
   }
 
-  private connect(): Database {
+  private connect(): OpenFile {
     if (this.isReplaced) throw new Error('it was moved or deleted');
     mkdirSync(dirname(this.path), { recursive: true });
     // A reader of the file that was here may still use this shared memory.
@@ -117,12 +123,15 @@ export class SqliteFile {
       // A new file gets its log with the first read.
       query(db, 'PRAGMA schema_version');
       const path = realpathSync(this.path);
-      this.open = { db, path, inode: inodeOf(path), companions: COMPANIONS.map((end) => inodeOf(path + end)) };
-      return db;
+      const companions = COMPANIONS.map((end) => inodeOf(path + end));
+      this.open = { db, flusher: new LogFlusher(db, path), path, inode: inodeOf(path), companions };
     } catch (error) {
       closeAfterError(db);
       throw error;
     }
+    // A gateway that was killed may have left a commit without its flush.
+    this.open.flusher.flush();
+    return this.open;
   }
 }
 

@@ -198,7 +198,9 @@ export class SqliteTable implements TableDatabase {
 
   async delete(where: readonly RowCondition[]): Promise<void> {
     const { sql, values } = conditionOf(where);
-    this.file.use((db) => db.prepare(`DELETE FROM ${this.table} WHERE ${sql}`, false).run(values));
+    this.file.use((db, flusher) =>
+      flusher.commit(() => db.prepare(`DELETE FROM ${this.table} WHERE ${sql}`, false).run(values)),
+    );
   }
 
   rests(mayWait: boolean): boolean {
@@ -227,7 +229,7 @@ export class SqliteTable implements TableDatabase {
 
   /** In one transaction. */
   private write(parts: readonly InsertedRows[]): void {
-    this.file.use((db) => {
+    this.file.use((db, flusher) => {
       let sql = '';
       const insert = ({ rows, upsert, end, more }: InsertedRows): void => {
         let last: { readonly columns: BoundRow['columns']; readonly statement: Statement } | null = null;
@@ -241,7 +243,7 @@ export class SqliteTable implements TableDatabase {
         }
       };
       try {
-        transaction(db, () => parts.forEach(insert));
+        flusher.commit(() => parts.forEach(insert));
       } catch (error) {
         // In libsql, a statement that has failed stays unusable.
         this.statements.delete(sql);

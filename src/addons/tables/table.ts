@@ -7,7 +7,7 @@ import type { Engine } from '../../broker/broker.ts';
 import type { TableConfig } from '../../config/config.ts';
 import { TOPIC_TAG, withTag } from '../../formats/row.ts';
 import type { ArrivalTime } from '../../mqtt/arrival-time.ts';
-import { Message, type Publication } from '../../mqtt/message.ts';
+import { Message, type Publication, UNHURRIED } from '../../mqtt/message.ts';
 import { limitsOf, type Queue, type QueueDrop } from '../../queue/queue.ts';
 import type { FillingRule, RuleTarget } from '../rules/rules.ts';
 import { QueueSink } from '../sink/sink.ts';
@@ -20,7 +20,7 @@ import type { RowWriter } from './writer.ts';
 export type TableSettings = Omit<TableConfig, 'source'>;
 
 export interface TableParts {
-  readonly broker: Pick<Engine, 'queues' | 'times' | 'tables'>;
+  readonly broker: Pick<Engine, 'queues' | 'times' | 'tables' | 'journal'>;
   readonly clock: Clock;
   readonly log: Log;
   readonly metrics: Metrics;
@@ -88,6 +88,7 @@ export class RunningTable implements RuleTarget {
     this.sender = new TableSender(settings, {
       queue: this.queue,
       writer,
+      ackDelayMs: broker.journal.ackDelayMs,
       times: this.times,
       ageing: new Ageing(settings.name, settings.keepMs, clock, broker.tables),
       filled: () => parts.filledOf(settings.name),
@@ -125,6 +126,8 @@ export class RunningTable implements RuleTarget {
   take(result: Publication, arrived: ArrivalTime | null): void {
     const row = new Message(result.topic, this.rowOf(result), result.qos, false, null, 0, result.origin);
     this.sink.take(result, row, this.times.labelOf(result, arrived), result.promised);
+    // The store writes a row of QoS 2 in any case, and one of QoS 0 as late as it may.
+    this.sender.queued([UNHURRIED, result.delayMs, 0][result.qos]);
   }
 
   async stop(deadlineMs: number): Promise<void> {

@@ -63,7 +63,10 @@ export class AedesBroker extends EngineBase<AedesSession, Front, AedesRouter> im
   constructor(options: AedesBrokerOptions) {
     const packets = new Packets();
     const limits = withLimits(options.limits);
-    super({ ...options, limits }, (ledger) => new AedesRouter(options.journal, options.clock, ledger, packets));
+    super(
+      { ...options, limits },
+      (ledger) => new AedesRouter(options.journal, options.clock, ledger, packets, limits.cachedTopics),
+    );
     this.redis = options.redis;
     this.packets = packets;
     this.rights = new AedesRights({

@@ -31,8 +31,8 @@ export class AedesRouter extends Routes {
   private shared: EnginePacket | null = null;
   private readonly packets: Packets;
 
-  constructor(journal: Journal, clock: Clock, ledger: Ledger, packets: Packets) {
-    super(journal, clock, ledger);
+  constructor(journal: Journal, clock: Clock, ledger: Ledger, packets: Packets, cachedTopics?: number) {
+    super(journal, clock, ledger, cachedTopics);
     this.packets = packets;
   }
 

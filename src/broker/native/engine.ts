@@ -63,8 +63,12 @@ export class NativeBroker extends EngineBase<Session, Client, Routes> implements
   };
 
   constructor(options: EngineOptions) {
-    const { journal, clock, newRoutes = null } = options;
-    super(options, (ledger) => newRoutes?.(journal, clock, ledger) ?? new Routes(journal, clock, ledger));
+    const { journal, clock, limits, newRoutes = null } = options;
+    const topics = limits.cachedTopics;
+    super(
+      options,
+      (ledger) => newRoutes?.(journal, clock, ledger, topics) ?? new Routes(journal, clock, ledger, topics),
+    );
     this.core.router.maxMatching = options.limits.maxMatching;
     this.core.router.onCrowded = (receiver, topic, excess) => this.crowded(receiver.clientId, topic, excess);
     this.sessions = new Registry(this.core, this.tables);

@@ -4,9 +4,9 @@
 import { ByteCache, MAX_KEY_BYTES } from '../../base/bytes/byte-cache.ts';
 import { wordsOf } from '../../base/bytes/words.ts';
 import type { KnownTopic, KnownTopics, Route } from './router.ts';
+import { COUNTED_TOPICS } from './topics.ts';
 
-/** Power of two; four entries each: 16,384 topics in all. */
-const SETS = 4096;
+/** The entries of one set. */
 const WAYS = 4;
 /** Memory of an entry with a typical name, as text and as words. */
 const ENTRY_BYTES = 300;
@@ -37,11 +37,16 @@ class Known implements KnownTopic {
 }
 
 export class TopicTable implements KnownTopics {
-  private readonly cache = new ByteCache<Known>(SETS, WAYS);
+  private readonly cache: ByteCache<Known>;
   private nextSerial = 1;
   private sweptVersion = 0;
   private kept = 0;
   private lastNamed: Known | null = null;
+
+  /** @param topics it has room for the nearest power of two */
+  constructor(topics = COUNTED_TOPICS) {
+    this.cache = new ByteCache(2 ** Math.round(Math.log2(topics / WAYS)), WAYS);
+  }
 
   find(buffer: Uint8Array, start: number, end: number, before: KnownTopic | null): KnownTopic | null {
     const bytes = end - start;

@@ -4,8 +4,9 @@
 import { ENTRY_BYTES, OBJECT_BYTES } from '../../base/flow/ledger.ts';
 import type { Route } from './router.ts';
 
-/** Limits on the number and memory of cached routes. */
-const ROUTES = 20_000;
+/** Uncached routes that are swept in one round of the event loop. */
+const SWEPT_ROUTES = 20_000;
+/** The limit on the memory of cached routes. */
 const ROUTE_BYTES = 16 * 1024 * 1024;
 /** Longer topics are not cached: a client could exhaust memory with 20,000 topics of 64 KB. */
 const LONG_CHARACTERS = 256;
@@ -37,10 +38,12 @@ export class RouteCache {
   /** Uncached routes that callers may still hold. */
   private loose: WeakRef<FoundRoute>[] = [];
   private sweptVersion = 0;
+  private readonly maxRoutes: number;
   private readonly onCleared: () => void;
 
   /** @param onCleared notifies other caches to drop their routes too */
-  constructor(onCleared: () => void) {
+  constructor(maxRoutes: number, onCleared: () => void) {
+    this.maxRoutes = maxRoutes;
     this.onCleared = onCleared;
   }
 
@@ -59,7 +62,7 @@ export class RouteCache {
       this.bytes -= weightOf(before);
       this.routes.delete(topic);
       empty(before);
-    } else if (this.routes.size >= ROUTES) this.clear();
+    } else if (this.routes.size >= this.maxRoutes) this.clear();
     if (this.bytes + bytes > ROUTE_BYTES) this.clear();
     if (bytes > ROUTE_BYTES) {
       this.loose.push(new WeakRef(route));
@@ -86,7 +89,7 @@ export class RouteCache {
 
   /** A stream of new topics leaves these by the million, so each round of the event loop takes a part. */
   private sweepLoose(loose: WeakRef<FoundRoute>[], version: number): void {
-    for (const reference of loose.splice(-ROUTES)) {
+    for (const reference of loose.splice(-SWEPT_ROUTES)) {
       const route = reference.deref();
       if (route?.version === version) this.loose.push(reference);
       else if (route !== undefined) empty(route);

@@ -16,7 +16,7 @@ import { type FoundRoute, RouteCache } from './route-cache.ts';
 import type { GroupTargets, RetainedLimits, Route, Router, RouterStats, Subscription } from './router.ts';
 import { SharedGroup } from './shared.ts';
 import { TargetSets } from './target-sets.ts';
-import { COMMANDS, TopicCounts } from './topics.ts';
+import { COMMANDS, COUNTED_TOPICS, TopicCounts } from './topics.ts';
 import { NODE_BYTES, SubscriptionTrie } from './trie.ts';
 
 /** Memory of a subscription without its filter: the session's and the router's records and map entries. */
@@ -49,8 +49,8 @@ export class Routes implements Router {
   /** Gives retained messages their time. */
   times = { now: (): ArrivalTime => UNKNOWN_TIME };
   private readonly trie = new SubscriptionTrie();
-  readonly known = new TopicTable();
-  private readonly routes = new RouteCache(() => this.known.forgetRoutes());
+  readonly known: TopicTable;
+  private readonly routes: RouteCache;
   private readonly sets = new TargetSets();
   private readonly store: RetainedStore;
   private readonly journal: Journal;
@@ -59,14 +59,17 @@ export class Routes implements Router {
   /** Memory of subscriptions, excluding the tree. */
   private subscribedBytes = 0;
 
-  constructor(journal: Journal, clock: Clock, ledger = new Ledger()) {
+  /** @param cachedTopics the size of each cache of topics */
+  constructor(journal: Journal, clock: Clock, ledger = new Ledger(), cachedTopics = COUNTED_TOPICS) {
+    this.known = new TopicTable(cachedTopics);
+    this.routes = new RouteCache(cachedTopics, () => this.known.forgetRoutes());
     this.journal = journal;
     this.store = new RetainedStore(clock);
     this.ledger = ledger;
     ledger.watch('subscriptions', () => this.subscribedBytes + this.trie.bytes);
     ledger.watch('retained', () => this.retainedBytes);
     ledger.watch('caches', () => this.routes.bytes + this.sets.bytes + this.topics.bytes + this.known.bytes);
-    this.topics = new TopicCounts(clock);
+    this.topics = new TopicCounts(clock, cachedTopics);
   }
 
   get filterCount(): number {

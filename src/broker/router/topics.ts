@@ -13,7 +13,7 @@ export const COMMANDS = '$CONTROL/';
 
 /** Memory of a count with a typical topic. */
 const COUNT_BYTES = 240;
-/** Maximum number of topics counted individually. */
+/** Maximum number of topics counted individually, unless memory is short. */
 export const COUNTED_TOPICS = 20_000;
 /** Longer topics are counted together. */
 const LONG_CHARACTERS = 256;
@@ -22,8 +22,8 @@ export const WINDOW_MS = 5000;
 const DAY_WINDOWS = 86_400_000 / WINDOW_MS;
 /** Idle windows after which a topic is evicted when space is needed: first pass, second pass. */
 const SILENT_WINDOWS = [12, 1] as const;
-/** Try to free at least a tenth, since eviction invalidates all routes. */
-const WORTH = COUNTED_TOPICS / 10;
+/** Try to free at least this part, since eviction invalidates all routes. */
+const WORTH = 0.1;
 
 /** Windows between evictions. With more live topics than counts, each one only exchanges them for others. */
 const EVICTION_WINDOWS = 12;
@@ -95,6 +95,7 @@ class Count implements TopicCount {
 }
 
 export class TopicCounts {
+  readonly limit: number;
   readonly values: LastValues;
   /** Counts that copy no value until the next refill(). */
   readonly paused: Count[] = [];
@@ -115,9 +116,10 @@ export class TopicCounts {
     return this.counts.size * COUNT_BYTES + this.values.bytes;
   }
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, limit = COUNTED_TOPICS) {
+    this.limit = limit;
     this.clock = clock;
-    this.values = new LastValues(clock, COUNTED_TOPICS);
+    this.values = new LastValues(clock, limit);
     this.beganMs = clock.mono();
     this.lastMs = this.beganMs;
     this.oldMs = this.beganMs;
@@ -128,7 +130,7 @@ export class TopicCounts {
     const known = this.counts.get(topic);
     if (known !== undefined) return known;
     if (topic.length > LONG_CHARACTERS) return this.rest;
-    if (this.counts.size >= COUNTED_TOPICS) {
+    if (this.counts.size >= this.limit) {
       this.crowded = true;
       return this.rest;
     }
@@ -163,7 +165,7 @@ export class TopicCounts {
         count.reset(false);
         this.rest.merge(count);
       }
-      if (before - this.counts.size >= WORTH) return true;
+      if (before - this.counts.size >= WORTH * this.limit) return true;
     }
     return this.counts.size < before;
   }

@@ -12,8 +12,8 @@ import { Routes } from './routes.ts';
 export class TracedRoutes extends Routes {
   private readonly tracer: RouteTracer;
 
-  constructor(journal: Journal, clock: Clock, ledger: Ledger, tracer: RouteTracer) {
-    super(journal, clock, ledger);
+  constructor(journal: Journal, clock: Clock, ledger: Ledger, tracer: RouteTracer, cachedTopics?: number) {
+    super(journal, clock, ledger, cachedTopics);
     this.tracer = tracer;
   }
 

@@ -51,6 +51,8 @@ export interface SessionLimits {
   readonly maxMatching: number;
   /** Bytes for the last message of each topic; none are kept without it. */
   readonly lastValueBytes?: number;
+  /** How many topics have their names and routes cached, and their messages counted. Read at the start. */
+  readonly cachedTopics?: number;
   readonly outbox: OutboxLimits;
 }
 

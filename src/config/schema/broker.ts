@@ -22,7 +22,8 @@ export const BROKER = block(
       restart: true,
       text:
         'Memory profile. small: for machines with 512MB or less. The heap grows in smaller steps, ' +
-        'the store caches less, mqtt.memory_budget = 0 means an eighth of the memory (16MB to 64MB), ' +
+        'the store caches less, 2,000 topics are cached and counted, ' +
+        'mqtt.memory_budget = 0 means an eighth of the memory (16MB to 64MB), ' +
         'max_client_write_buffer is at most 512KB, and a queue that is not stored at most 2MB. Throughput is lower.',
       when: ALWAYS,
     }),

@@ -102,6 +102,16 @@ export const PERSISTENCE = block(
         'loses up to this much time in each burst. 0 = commit at once.',
       when: is('sync', 'ack'),
     }),
+    commit_gap: duration({
+      default: '0',
+      unit: 'ms',
+      max: 1000,
+      restart: true,
+      text:
+        'With sync = ack: the least time between two commits, which spares flash memory if many devices wait for ' +
+        'each acknowledgement. Such a device can then send only one message in this time. 0 = none.',
+      when: is('sync', 'ack'),
+    }),
     interval: duration({
       default: '100ms',
       unit: 'ms',

@@ -88,10 +88,13 @@ export const TABLE = block(
       },
     ),
     commit_interval: duration({
-      default: '100ms',
+      default: null,
       unit: 'ms',
       max: 3_600_000,
-      text: 'The rows of this time share one commit.',
+      text:
+        'The rows of this time share one commit. Absent = 100ms, but with a store, an SQLite file commits just ' +
+        'before persistence.ack_delay would end for one of its rows, and within a second.',
+      example: '5s',
       when: ALWAYS,
     }),
     keep: duration({

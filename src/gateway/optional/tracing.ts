@@ -27,7 +27,7 @@ export class TracingPart implements Part {
     if (config.ratio > 0 || config.parents) {
       const { TracedRoutes } = await import('../../broker/router/traced-routes.ts');
       this.options = {
-        newRoutes: (journal, clock, ledger) => new TracedRoutes(journal, clock, ledger, service.tracer),
+        newRoutes: (journal, clock, ledger, topics) => new TracedRoutes(journal, clock, ledger, service.tracer, topics),
         sentFor: ({ clientId }) => service.sentFor(clientId),
       };
     }

@@ -17,6 +17,7 @@
 //   - For changes that nobody waits for: within milliseconds while commits are rare. When they are frequent, twice
 //     ack_delay after the last commit, since a message will probably have caused one by then. If the only changes are
 //     retained values of QoS 0, that time is VALUES_MS.
+// None of these starts within commit_gap of the last one, unless a whole batch waits.
 import { Backoff } from '../../base/backoff.ts';
 import type { Timer } from '../../base/clock.ts';
 import { GatewayError } from '../../base/errors.ts';
@@ -470,6 +471,8 @@ export class Committer {
       log.recount();
       dueMs = this.dueMs(nowMs);
     }
+    if (this.waits && log.length < BATCH_EVENTS && this.pendingBytes < EARLY_BYTES)
+      dueMs = Math.max(dueMs, this.postedMs + (this.options.commitGapMs ?? 0));
     if (dueMs > nowMs) this.arm(dueMs, nowMs);
     else if (posted.length === 0 || (posted.length < UNDERWAY && log.length >= BATCH_EVENTS)) {
       const { urgent } = log;

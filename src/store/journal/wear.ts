@@ -118,7 +118,7 @@ export class Wear {
     if (2 * waiters.reduce((sum, { commits }) => sum + commits, 0) <= this.commits) return { change: this.key };
     const { kind, arrival } = waiters[0].origin;
     const names = waiters.slice(0, NAMED_CLIENTS).map(({ origin }) => brief(origin.clientId, NAME_CHARACTERS));
-    const change = kind === 'client' && arrival ? `listeners.${arrival.listener}.delay_acks` : 'persistence.sync';
-    return { change, clients: names.join(', ') };
+    const other = kind === 'client' && arrival ? `listeners.${arrival.listener}.delay_acks` : 'persistence.sync';
+    return { change: `persistence.commit_gap or ${other}`, clients: names.join(', ') };
   }
 }

@@ -5,6 +5,7 @@ import { SESSION, SUBSCRIPTION, WILL } from '../format/records.ts';
 import type { Noted } from '../journal/time.ts';
 import { type BatchTarget, readBatch, type SessionTable } from '../journal/write-batch.ts';
 import { type Database, type Row, Statements, transaction, type Value } from './driver.ts';
+import type { LogFlusher } from './flusher.ts';
 import { writeNote } from './note.ts';
 import { QueueTables } from './queue-tables.ts';
 
@@ -31,6 +32,8 @@ const REMOVE = {
 
 export class Applier implements BatchTarget {
   readonly queues: QueueTables;
+  /** Without it, SQLite flushes as the connection is set to. */
+  flusher: LogFlusher | null = null;
   private readonly db: Database;
   private readonly sql: Statements;
   private readonly publishers = new Map<string, number>();
@@ -42,7 +45,7 @@ export class Applier implements BatchTarget {
   }
 
   /**
-   * Applies a batch in one transaction. On failure it rolls back and throws SqliteError.
+   * Applies a batch in one transaction. Throws SqliteError if it is not on disk, and must then be applied again.
    * @returns duration of the commit itself, in milliseconds
    */
   apply(buffer: ArrayBuffer, bytes: number, note?: Noted): number {
@@ -55,10 +58,11 @@ export class Applier implements BatchTarget {
     return performance.now() - applied;
   }
 
-  /** Runs `work` in a transaction. On failure it rolls back and throws. */
+  /** Runs `work` in a transaction. If that fails, it throws. */
   transact(work: () => void): void {
     try {
-      transaction(this.db, work);
+      if (this.flusher === null) transaction(this.db, work);
+      else this.flusher.commit(work);
     } catch (error) {
       this.reset();
       throw error;

@@ -11,6 +11,7 @@ import { BackupSource, refuseBackup } from './backup-source.ts';
 import { Converter } from './convert.ts';
 import { forgetIdsOfCopy } from './copy-mark.ts';
 import { rollBack, SQLITE_CORRUPT, SQLITE_FULL, SQLITE_IOERR, SqliteError } from './driver.ts';
+import { LogFlusher } from './flusher.ts';
 import { readNote, writeNote } from './note.ts';
 import { checkPages, diskFaultAt, type OpenDatabase, OpenError, openStore, readFaultAt, refusal } from './open.ts';
 import { Place } from './place.ts';
@@ -126,12 +127,14 @@ class Writer {
 
   /** Commits the startup writes that are left. Throws SqliteError if they fail. */
   private commitStartupWrites(): void {
-    const { preparation, applier } = this;
-    if (preparation === null || applier === null) return;
+    const { preparation, applier, opened, options } = this;
+    if (preparation === null || applier === null || opened === null) return;
     this.endRehearsal();
     preparation((step) => applier.transact(step));
+    // Only now, since a migration whose flush has failed could not be repeated.
+    if (options.synchronous === 'full') applier.flusher = new LogFlusher(opened.db, options.path);
     this.preparation = null;
-    this.place = new Place(this.options.path);
+    this.place = new Place(options.path);
   }
 
   /** Makes the startup writes in memory only, so that a store on a full disk can be read. */

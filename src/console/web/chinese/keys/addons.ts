@@ -68,7 +68,8 @@ export const ADDON_KEYS: Readonly<Record<string, string>> = {
   'Password for url. For InfluxDB without a user, the token.': 'url 的密码。对于不带用户名的 InfluxDB，即令牌。',
   'File with that password; read for each connection.': '存放该密码的文件；每次连接时读取。',
   'Whether TLS is required.': '是否必须使用 TLS。',
-  'The rows of this time share one commit.': '这段时间内的行共用一次提交。',
+  'The rows of this time share one commit. Absent = 100ms, but with a store, an SQLite file commits just before persistence.ack_delay would end for one of its rows, and within a second.':
+    '这段时间内的行共用一次提交。未设置 = 100ms；但启用存储时，SQLite 文件会赶在某一行的 persistence.ack_delay 结束之前提交，且不超过一秒。',
   'Age at which rows are deleted, with a unit, such as 30 minutes, 90 days or 6 months. 0 = no limit.':
     '行达到此年龄后即被删除；必须带单位，例如 30 minutes、90 days 或 6 months。0 = 不限。',
   'Older rows beyond this number are deleted. 0 = all are kept.': '超出此数量的较旧的行将被删除。0 = 全部保留。',

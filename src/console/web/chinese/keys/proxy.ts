@@ -190,8 +190,8 @@ export const PROXY_KEYS: Readonly<Record<string, string>> = {
   'Format of log lines. auto: pretty on a terminal, else json.': '日志行的格式。auto：终端上为 pretty，否则为 json。',
   'Broker engine. aedes: MQTT 3.1 and 3.1.1 only and no persistence, but several gateways can form one broker.':
     '代理引擎。aedes：仅 MQTT 3.1 和 3.1.1 且无持久化，但多个网关可组成一个代理。',
-  'Memory profile. small: for machines with 512MB or less. The heap grows in smaller steps, the store caches less, mqtt.memory_budget = 0 means an eighth of the memory (16MB to 64MB), max_client_write_buffer is at most 512KB, and a queue that is not stored at most 2MB. Throughput is lower.':
-    '内存配置。small：用于 512MB 或更少内存的机器。堆以更小的步长增长，存储缓存更少，mqtt.memory_budget = 0 表示内存的八分之一（16MB 到 64MB），max_client_write_buffer 最多为 512KB，未存储的队列最多为 2MB。吞吐量较低。',
+  'Memory profile. small: for machines with 512MB or less. The heap grows in smaller steps, the store caches less, 2,000 topics are cached and counted, mqtt.memory_budget = 0 means an eighth of the memory (16MB to 64MB), max_client_write_buffer is at most 512KB, and a queue that is not stored at most 2MB. Throughput is lower.':
+    '内存配置。small：用于 512MB 或更少内存的机器。堆以更小的步长增长，存储缓存更少，只缓存和统计 2,000 个主题，mqtt.memory_budget = 0 表示内存的八分之一（16MB 到 64MB），max_client_write_buffer 最多为 512KB，未存储的队列最多为 2MB。吞吐量较低。',
   'Latency that may be spent on serving many devices with one wake-up, which saves processor time. Not spent at low rates, while a client waits for each answer, with engine = aedes, or in an embedding program. Absent = 0, or 2ms with profile = small.':
     '为了一次唤醒处理多台设备而允许增加的延迟，可节省处理器时间。速率较低、有客户端逐条等待应答、engine = aedes 或嵌入其他程序时不会增加延迟。未设置 = 0；profile = small 时为 2ms。',
   'With engine = aedes: Redis server through which several gateways form one broker.':
