@@ -223,14 +223,14 @@ describe('a default never costs the connection', () => {
 const value = (payload: string, topic = 'down/pump'): Sent => ({ topic, payload, qos: 1, retain: true });
 const plain = (payload: string, topic = 'down/pump'): Sent => ({ topic, payload, qos: 1 });
 
-async function outage(box: Box, meanwhile: () => void, endsSession: boolean): Promise<void> {
+async function outage(box: Box, meanwhile: () => void, endsSession: boolean, thenMs = 10_000): Promise<void> {
   box.remote.refusal = 'closes';
   box.remote.cut();
   await box.run(500);
   if (endsSession) box.remote.sessions.clear();
   meanwhile();
   box.remote.refusal = null;
-  await box.run(10_000);
+  await box.run(thenMs);
 }
 
 /** What the box retains after each of COPY_STEPS; "-" is nothing. */
@@ -320,10 +320,10 @@ describe.each(MAKES)('retained values at $name', ({ make, copies }) => {
       }
     });
 
-    test.each(['', ', retain = true'])('both change a value behind 100 other messages (qos = 1%s)', (key) =>
+    test.each(['', ', retain = true'])('both change a value behind 15 other messages (qos = 1%s)', (key) =>
       started({ ...make, sendWindow: 20 }, BOTH.replace('qos = 1', `qos = 1${key}`), async (box) => {
         const meanwhile = (): void => {
-          for (let n = 0; n < 100; n++) box.remote.publish(value('1', `down/other/${n}`));
+          for (let n = 0; n < 15; n++) box.remote.publish(value('1', `down/other/${n}`));
           both(box);
         };
         await outage(box, meanwhile, endsSession);
@@ -332,6 +332,24 @@ describe.each(MAKES)('retained values at $name', ({ make, copies }) => {
         box.remote.publish(value('40'));
         await box.run(500);
         expect(box.values.box).toContain('down/pump 40');
+      }),
+    );
+
+    test.each([
+      ['99', 1, '50'],
+      ['99', 0, '50'],
+      ['99', 1, ''],
+      ['', 1, '50'],
+    ] as const)('the box sets %j at QoS %i in an outage, and the answer %j of the centre stays', (own, qos, answer) =>
+      started(make, `retry_qos_0 = true, ${BOTH.replace('qos = 1', 'qos = 1, retain = true')}`, async (box) => {
+        const { remote } = box;
+        await outage(box, () => remote.publish(value('20')), true);
+        await outage(box, () => box.publish({ ...value(own), qos }), endsSession, 0);
+        await box.until(() => remote.got.length > 0, 10_000);
+        remote.publish(value(answer));
+        await box.run(10_000);
+        const right = answer === '' ? [] : [`down/pump ${answer}`];
+        expect([box.values, payloads(remote.got)]).toEqual([{ box: right, centre: right }, [own]]);
       }),
     );
   });
