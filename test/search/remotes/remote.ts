@@ -21,6 +21,8 @@ export interface Make {
   readonly roundTripMs: number;
   /** How many unacknowledged messages it sends. The others wait, and its acknowledgements pass them. */
   readonly sendWindow: number;
+  /** How many messages a session holds, with those in flight. It silently drops further ones. */
+  readonly sessionLimit: number;
 }
 
 export const MOSQUITTO: Make = {
@@ -32,6 +34,7 @@ export const MOSQUITTO: Make = {
   reportsSession: true,
   roundTripMs: 100,
   sendWindow: Number.POSITIVE_INFINITY,
+  sessionLimit: Number.POSITIVE_INFINITY,
 };
 export const NANOMQ_OLD: Make = { ...MOSQUITTO, five: 0x84, bit: 'masks' };
 export const NATS: Make = { ...MOSQUITTO, five: 0x84, bit: 0x84 };
@@ -109,6 +112,7 @@ export class ModelRemote {
   }
 
   private offer(session: Session, message: Sent, most: number): void {
+    if (session.unacknowledged.size >= this.make.sessionLimit) return;
     const lowered = { ...message, qos: Math.min(message.qos, most, 1) as 0 | 1 };
     this.lastId = (this.lastId % 65_000) + 1;
     if (lowered.qos > 0) session.unacknowledged.set(this.lastId, lowered);

@@ -368,6 +368,33 @@ describe.each(MAKES)('retained values at $name', ({ make, copies }) => {
       expect([box.values, remote.got.length]).toEqual([{ box: right, centre: right }, 20]);
     }));
 
+  test('a remote whose queue cuts the fetch short gets no older value back', () =>
+    started(
+      { ...make, sendWindow: 20, sessionLimit: 30 },
+      BOTH.replace('qos = 1', 'qos = 1, retain = true'),
+      async (box) => {
+        const topics = Array.from({ length: 75 }, (_, n) => `down/${n}`);
+        for (const topic of topics) {
+          box.remote.publish(value('old', topic));
+          await box.run(25);
+        }
+        await box.run(500);
+        await outage(box, () => topics.map((topic) => box.remote.publish(value('new', topic))), true);
+        expect([box.values.box.length, box.remote.got]).toEqual([75, []]);
+      },
+    ));
+
+  test('a remote that has lost all values gets them back, however many new topics it has', () =>
+    started(make, BOTH, async (box) => {
+      await outage(box, () => box.remote.publish(value('20')), true);
+      const restarts = (): void => {
+        box.remote.retained.clear();
+        for (let n = 0; n < 30; n++) box.remote.publish(value('1', `down/${n}`));
+      };
+      await outage(box, restarts, true);
+      expect(box.remote.got).toMatchObject([value('20')]);
+    }));
+
   if (make.reportsSession)
     test('a value that the centre clears during an outage stays cleared if the session is kept', () =>
       started(make, BOTH, async (box) => {
@@ -375,6 +402,18 @@ describe.each(MAKES)('retained values at $name', ({ make, copies }) => {
         await outage(box, () => box.remote.publish(value('')), false);
         expect(box.values).toEqual({ box: [], centre: [] });
       }));
+});
+
+test('a value that no subscription has asked for is not taken for lost', () => {
+  const rules = '{ remote_topic = "down/fan", qos = 1, retain_handling = 2 }, { remote_topic = "down/pump", qos = 1 }';
+  return started(MOSQUITTO, BOTH.replace(DOWN, `subscription = [${rules}]`), async (box) => {
+    const set = (payload: string): unknown =>
+      ['fan', 'pump'].map((name) => box.remote.publish(value(payload, `down/${name}`)));
+    set('old');
+    await box.run(500);
+    await outage(box, () => set('new'), true);
+    expect(box.values.centre).toEqual(['down/fan new', 'down/pump new']);
+  });
 });
 
 test('a second bridge passes on a changed setpoint with RETAIN, where the flag was surely stripped', () =>
