@@ -12,6 +12,8 @@ export const EPOCH = 'epoch';
 export const UNKNOWN_TIME: ArrivalTime = { boot: 'unknown', sinceMs: 0 };
 /** As unknown. This very object marks a retained value that a bridge has got in answer to its subscription. */
 export const FETCHED_TIME: ArrivalTime = { ...UNKNOWN_TIME };
+/** As fetched, by a subscription whose `retain_handling` asks for no repeats. */
+export const FETCHED_ONCE_TIME: ArrivalTime = { ...UNKNOWN_TIME };
 /** Later times, from the year 5138 on, are mistakes or damage. */
 export const LATEST_MS = 1e14;
 

@@ -6,7 +6,7 @@ import { SHARE_BYTES, SharedBytes } from '../base/bytes/shared-bytes.ts';
 import { PIECE_BYTES, type Slab } from '../base/bytes/slab.ts';
 import type { Clock } from '../base/clock.ts';
 import { textBytes } from '../base/flow/ledger.ts';
-import { type ArrivalTime, FETCHED_TIME } from './arrival-time.ts';
+import { type ArrivalTime, FETCHED_ONCE_TIME, FETCHED_TIME } from './arrival-time.ts';
 import type { Qos, Version } from './packet.ts';
 import { type Properties, propertiesMemory } from './property.ts';
 import { skipVarint, varintAt } from './varint.ts';
@@ -463,7 +463,7 @@ export type Taker = (topic: string, bytes: Uint8Array, start: number, end: numbe
 /** Whether a bridge has merely fetched the value that was retained here already, so that it is no new message. */
 export function isFetchedAgain(publication: Publication): boolean {
   const { arrived, replaces } = publication;
-  if (arrived !== FETCHED_TIME || replaces === null) return false;
+  if ((arrived !== FETCHED_TIME && arrived !== FETCHED_ONCE_TIME) || replaces === null) return false;
   return Buffer.compare(replaces.payload, publication.payload()) === 0;
 }
 

@@ -5,7 +5,7 @@ import type { FlowLabel } from '../../base/flow/fair-backlog.ts';
 import { TokenBucket } from '../../base/flow/token-bucket.ts';
 import { type Log, limitLog } from '../../base/log/log.ts';
 import type { LocalClient, LocalReceiver, LocalSubscription } from '../../broker/broker.ts';
-import { RELATIVE } from '../../mqtt/arrival-time.ts';
+import { FETCHED_ONCE_TIME, RELATIVE } from '../../mqtt/arrival-time.ts';
 import { isFetchedAgain, type Publication } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import { matches } from '../../mqtt/topic.ts';
@@ -25,7 +25,7 @@ import { Stamper, stampOf, withoutStamp } from '../mqtt/stamps.ts';
 import { DelimiterCheck } from './delimiter.ts';
 import type { BridgeParts, SpLink } from './link.ts';
 import { labelOf, Outgoing } from './outgoing.ts';
-import type { OwedValues } from './owed.ts';
+import { OwedValues } from './owed.ts';
 import { joinFrame } from './rules.ts';
 import { type OfferedMessage, whySkipped } from './selection.ts';
 import { StormWatch } from './storm.ts';
@@ -42,8 +42,8 @@ export interface Forwarding extends Pick<QueueUser, 'promoted'> {
   readonly options: NngBridgeOptions;
   readonly link: Pick<SpLink, 'mistake'>;
   readonly queue: Pick<Queue, 'name' | 'prioritize'>;
-  /** If it has this, it leaves out a retained value that an MQTT bridge has only fetched again, unless that is owed. */
-  readonly owed?: OwedValues;
+  /** Whether any message waits while no peer is connected. */
+  readonly keepsForAbsentPeer: boolean;
   /** As in LocalReceiver. */
   readonly stores: boolean;
   readonly accepting: boolean;
@@ -77,8 +77,17 @@ export class ForwardRule implements LocalReceiver, PriorityRule {
   private readonly stamper: Stamper | null;
   /** A result has the time of its message, so the entries keep that. */
   private readonly hasResults: boolean;
+  private readonly owed: OwedValues;
 
-  constructor(index: number, options: NotedRule, out: Forwarding, parts: BridgeParts, counters: RuleCounters) {
+  constructor(
+    index: number,
+    options: NotedRule,
+    out: Forwarding,
+    parts: BridgeParts,
+    counters: RuleCounters,
+    owed: OwedValues,
+  ) {
+    this.owed = owed;
     this.index = index;
     this.options = options;
     this.out = out;
@@ -137,7 +146,7 @@ export class ForwardRule implements LocalReceiver, PriorityRule {
       if (skipped === 'loop') this.drop('loop', publication);
       return;
     }
-    if (this.out.owed?.settle(this, publication.topic) === false && !this.conflate && isFetchedAgain(publication)) {
+    if (!this.owed.settle(this, publication.topic) && this.skipsAsRepeat(publication)) {
       publication.trail?.note('not sent again: the bridge has only fetched the same retained value');
       return;
     }
@@ -149,6 +158,16 @@ export class ForwardRule implements LocalReceiver, PriorityRule {
       return;
     }
     this.forward(publication, qos);
+  }
+
+  /**
+   * A job is done once. A process may have restarted, so it gets a value that an MQTT bridge has fetched again, unless
+   * the subscription asks for no repeats and the first copy has waited for the process.
+   */
+  private skipsAsRepeat(publication: Publication): boolean {
+    const { out } = this;
+    if (this.conflate || !isFetchedAgain(publication)) return false;
+    return out.options.type === 'req' || (publication.arrived === FETCHED_ONCE_TIME && out.keepsForAbsentPeer);
   }
 
   /** Passes a message on, whatever its origin and rate. */
@@ -212,6 +231,7 @@ export class ForwardRules {
   private readonly out: Forwarding;
   private readonly parts: BridgeParts;
   private readonly warn: Log;
+  private readonly owed: OwedValues;
   private readonly counters = new Map<number, RuleCounters>();
   private client: LocalClient | null = null;
   private subscriptions: LocalSubscription[] = [];
@@ -219,6 +239,7 @@ export class ForwardRules {
   constructor(out: Forwarding, parts: BridgeParts) {
     this.out = out;
     this.parts = parts;
+    this.owed = new OwedValues(out.queue.name, parts);
     this.warn = limitLog(parts.log, () => parts.clock.mono(), WARN_EVERY_MS);
   }
 
@@ -227,7 +248,7 @@ export class ForwardRules {
     this.unsubscribe();
     this.client = client;
     this.list = rules.flatMap((options, index) => (options.enable ? [this.make(index, options)] : []));
-    this.out.owed?.update(this.list);
+    this.owed.update(this.out.keepsForAbsentPeer ? this.list : []);
     this.out.queue.prioritize({
       list: this.list,
       rulesOf: (topic, envelope) => this.rulesOf(topic, envelope),
@@ -250,7 +271,7 @@ export class ForwardRules {
   /** @param index its position in the configuration; -1 for none */
   make(index: number, options: NotedRule): ForwardRule {
     const counters = this.countersOf(index < 0 ? NO_RULE : index);
-    return new ForwardRule(index, options, this.out, this.parts, counters);
+    return new ForwardRule(index, options, this.out, this.parts, counters, this.owed);
   }
 
   countersOf(tag: number): RuleCounters {

@@ -1,5 +1,5 @@
-// The retained values that a rule of `work` has missed, because an MQTT bridge had brought them before the rule
-// existed. The next fetch of such a value changes nothing here, but is news to that rule.
+// The retained values that a rule has missed, because an MQTT bridge had brought them before the rule existed. The next
+// fetch of such a value changes nothing here, but is news to that rule.
 //
 // The bridge's state table has a row for each rule that is known, and one for each topic that is owed to it.
 import type { StateTables } from '../../store/store.ts';

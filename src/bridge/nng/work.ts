@@ -34,7 +34,6 @@ import { arrivalTimeIn, serialIn } from '../mqtt/stamps.ts';
 import { type Forwarding, type ForwardRule, ForwardRules } from './forward.ts';
 import { type BridgeParts, type PeerWatcher, queueName, type SpLink } from './link.ts';
 import { QueuedFrames } from './outgoing.ts';
-import { OwedValues } from './owed.ts';
 import { type ResultRule, ResultTopics } from './results.ts';
 import { joinFrame } from './rules.ts';
 import { WorkerPool } from './workers.ts';
@@ -62,7 +61,7 @@ const CONFLATED_ONLY: Shedding = { maxBytes: 0, dropsNewest: false, reason: 'ove
 export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarget, Flushable {
   options: ReqBridgeOptions;
   dirty = false;
-  readonly owed: OwedValues;
+  readonly keepsForAbsentPeer = true;
   private readonly parts: BridgeParts;
   readonly link: SpLink;
   private readonly warn: Log;
@@ -101,7 +100,6 @@ export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarg
       replied: (delivery, reply) => this.replied(delivery, reply),
       room: () => this.readable(),
     });
-    this.owed = new OwedValues(this.queue.name, parts);
     this.rules = new ForwardRules(this, parts);
   }
 

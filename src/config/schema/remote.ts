@@ -115,7 +115,11 @@ export const MQTT_SUBSCRIPTION = block(
       when: is('clean_start', false),
     }),
     retain_as_published: flag({ default: true, text: 'Retain As Published (MQTT 5).', when: MQTT_5 }),
-    retain_handling: digit([0, 1, 2], { default: 0, text: 'Retain Handling (MQTT 5).', when: MQTT_5 }),
+    retain_handling: digit([0, 1, 2], {
+      default: 0,
+      text: 'Retain Handling (MQTT 5). With 1 or 2, NNG workers get no repeat of a fetched value, in any version.',
+      when: ALWAYS,
+    }),
     nolocal: flag({ default: true, text: 'No Local (MQTT 5): excludes messages sent by this bridge.', when: MQTT_5 }),
     fallback_topic: FALLBACK('local_topic', 'message'),
     trace: TRACE('insert one where there is none. A header removed by strip becomes the User Property traceparent'),

@@ -199,7 +199,8 @@ export const BRIDGE_KEYS: Readonly<Record<string, string>> = {
   'RETAIN flag; absent = as received. Before MQTT 5, write false for commands and true for setpoints.':
     'RETAIN 标志；未设置 = 与接收时相同。MQTT 5 之前，命令请写 false，设定值请写 true。',
   'Retain As Published (MQTT 5).': 'Retain As Published（MQTT 5）。',
-  'Retain Handling (MQTT 5).': 'Retain Handling（MQTT 5）。',
+  'Retain Handling (MQTT 5). With 1 or 2, NNG workers get no repeat of a fetched value, in any version.':
+    'Retain Handling（MQTT 5）。在所有版本中，设为 1 或 2 时，再次取回的同一个值不会发给 NNG 工作进程。',
   'No Local (MQTT 5): excludes messages sent by this bridge.': 'No Local（MQTT 5）：不包括该桥接自己发送的消息。',
   'Topic used when a {json:} field of local_topic is missing. Empty = the message is dropped and counted.':
     'local_topic 的 {json:} 字段缺失时使用的主题。空 = 丢弃该消息并计数。',
