@@ -272,6 +272,8 @@ export class Publication {
   promised = false;
   /** Its source cannot send it again. So a receiver without room drops its own copy, and the others get theirs. */
   unrepeatable = false;
+  /** A sample of `every`. The next one replaces it, so a full queue that blocks does not take it beyond its limit. */
+  isSample = false;
   /** Set only on a Publication that is made for one will, so reset() leaves it alone. */
   isWill = false;
   /** The source journals more along with this message, and then sets the barrier itself. */
@@ -303,6 +305,7 @@ export class Publication {
     this.stored = false;
     this.promised = false;
     this.unrepeatable = false;
+    this.isSample = false;
     this.commitLater = false;
     this.delayMs = 0;
     this.derivers = null;

@@ -126,7 +126,7 @@ export class MessageQueue extends QueueContents implements SessionQueue {
   offer(publication: Publication, envelope: Envelope): Appended {
     const message = publication.message();
     // A hold takes the publisher's acknowledgement off its fast path, so none is made while there is room.
-    const mayWait = publication.qos > 0 && !publication.unrepeatable;
+    const mayWait = publication.qos > 0 && !publication.isSample;
     const blocks = this.capacity.limits.overflow === 'block' && mayWait && this.capacity.isFull(this.sizeOf(message));
     const outcome = this.append(message, envelope, blocks ? publication.hold() : null, publication.promised);
     if (outcome === 'queued' && this.store !== null && envelope.qos > 0) publication.stored = true;

@@ -177,6 +177,22 @@ it('keeps the samples of `every` within the max_count of a queue that blocks', a
   expect(plant.gateway.broker.queues.find('nng:req:w')?.depth).toBe(50);
 });
 
+it.each([
+  ['throttle = 1s', 2],
+  ['window = 1s', 1],
+  ['qos = 1', 2],
+  ['every = 1s, hold = 0, to = "now/{1}" }\nrules.changes { from = "now/+", changed = payload', 1],
+])('a full queue that blocks takes the results of %j for readings of QoS 0', async (keys, count) => {
+  const plant = await Plant.with(`rules.r { from = "line/+", ${keys}, qos = 1, to = "out/{1}" }
+    bridges.nng.req.w { enable = true, req_url = "tcp://127.0.0.1:0", work = [{ local_topic = "out/#" }]
+      queue { max_count = 1, overflow = block } }`);
+  const device = await plant.join('device');
+  await plant.publish(device, 'out/first', 0);
+  device.publish(['1', '2'].map((payload) => ({ topic: 'line/a', payload, qos: 0, retain: false })));
+  await plant.run(10_000);
+  expect(plant.gateway.broker.queues.find('nng:req:w')?.depth).toBe(1 + count);
+});
+
 describe('for', () => {
   it.each([
     ['(active ? 5.5 : 6.0)', [true, false]],

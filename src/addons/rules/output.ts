@@ -47,6 +47,8 @@ export interface ResultSource {
   readonly provenance: Provenance;
   /** The time of their message, if that has not just come. */
   readonly arrived?: ArrivalTime | null;
+  /** As in Publication. What later rules make of a sample is none. */
+  readonly isSample?: boolean;
 }
 
 /** What a result needs of the message that it was made from. */
@@ -131,7 +133,7 @@ export class RuleOutput implements Flushable {
     const delayMs = input !== null && input.qos > 0 ? input.delayMs : UNHURRIED;
     if (input?.trail) this.note(input.trail, result.topic);
     if (this.publishes) this.defer(result, source, input);
-    else if (this.offer(result, source.qos, input ?? NO_CAUSE, delayMs, source.arrived ?? this.arrivalOf(input))) {
+    else if (this.offer(result, source, input ?? NO_CAUSE, delayMs, source.arrived ?? this.arrivalOf(input))) {
       this.counts.passed.value++;
       const { held, stored } = this.output;
       // The publisher waits for a queue's commit or for room in it, as it does without a rule.
@@ -245,11 +247,12 @@ export class RuleOutput implements Flushable {
       promised,
       arrived,
       !isAwaited,
+      source.isSample,
     );
     provenances.current = outer;
     provenances.publisher = outerPublisher;
     // A result that fails a check reaches nobody. One that only finds no room may still be of use as a copy.
-    if (this.chosen.length > 0 && outcome.kind !== 'rejected' && this.offer(result, qos, result, delayMs, arrived)) {
+    if (this.chosen.length > 0 && outcome.kind !== 'rejected' && this.offer(result, source, result, delayMs, arrived)) {
       if (this.output.stored && hold !== null) targets.barrier(this.output.hold());
       if (this.output.held !== null) hold?.follow(this.output.held);
     }
@@ -267,7 +270,13 @@ export class RuleOutput implements Flushable {
   }
 
   /** Gives the result to `chosen`; `output` then says what to wait for. False if its main target is missing. */
-  private offer(result: ResultContent, qos: Qos, cause: Cause, delayMs: number, arrived: ArrivalTime | null): boolean {
+  private offer(
+    result: ResultContent,
+    { qos, isSample = false }: ResultSource,
+    cause: Cause,
+    delayMs: number,
+    arrived: ArrivalTime | null,
+  ): boolean {
     const { output } = this;
     output.reset();
     output.topic = result.topic;
@@ -277,6 +286,7 @@ export class RuleOutput implements Flushable {
     output.arrived = arrived;
     output.expiresAt = cause.expiresAt;
     output.unrepeatable = cause.unrepeatable;
+    output.isSample = isSample;
     output.delayMs = delayMs;
     output.buffer = result.payload;
     output.payloadStart = 0;

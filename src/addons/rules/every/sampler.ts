@@ -256,6 +256,6 @@ export class ValueSampler implements RuleKind {
     transform.runSample(topic, `${json}}`);
     counts.noteNulls(topic, transform.nulls());
     const content = { state: topic, topic, payload: transform.payload, properties: null };
-    output.sendLater(content, { chain, qos: rule.options.qos ?? SAMPLE_QOS, provenance: null }, false);
+    output.sendLater(content, { chain, qos: rule.options.qos ?? SAMPLE_QOS, provenance: null, isSample: true }, false);
   }
 }
