@@ -9,6 +9,7 @@ import { parseTemplate, type Template, wildcardCount } from '../../mqtt/template
 import { isShared, isTopicFilter, isTopicName, matches } from '../../mqtt/topic.ts';
 import { type Expression, Expressions, type ScopeKind } from './expression.ts';
 import { withItemFields } from './items.ts';
+import { isNonNumberWord } from './payload.ts';
 import { conditionApartFrom, type FieldPath, overlaps } from './reads.ts';
 import type { PayloadDecoder, RuleOptions } from './rules.ts';
 
@@ -47,6 +48,8 @@ export interface CompiledRule {
   readonly readsFields: boolean;
   /** Whether a broken payload (payload.ts) is of use to it, and so no error. */
   readonly takesBroken: boolean;
+  /** Whether one of them names a word such as 'nan', and so expects a bare one as text. */
+  readonly namesNonNumber: boolean;
   /** Whether one of them calls unpack(). */
   readonly unpacks: boolean;
   readonly decoder: PayloadDecoder | null;
@@ -121,9 +124,12 @@ export class Compiler {
     const readsFields = paths.some(([name, field]) => name === 'payload' && (field !== undefined || each !== null));
     // With `every`, the rawPayload of `set` is the sample.
     const readsRaw = (ruleKind === 'samples' ? ofMessage : expressions).some((one) => one.names.has('rawPayload'));
-    const takesBroken = readsRaw || (ruleKind === 'messages' && forwardsAnyway(options));
+    const spreadsPayload = set.some(([name, one]) => name === SPREAD && one.names.has('payload'));
+    const takesBroken =
+      !(readsFields || spreadsPayload) || readsRaw || (ruleKind === 'messages' && forwardsAnyway(options));
     const unpacks = expressions.some((one) => one.unpacks.length > 0);
-    const reads = { names, fields, readsFields, takesBroken, unpacks };
+    const namesNonNumber = expressions.some((one) => one.texts.some(isNonNumberWord));
+    const reads = { names, fields, readsFields, takesBroken, namesNonNumber, unpacks };
     return { options, sources, decoder, each, where, set, changed, value, time, observes, ...reads };
   }
 }

@@ -1,4 +1,4 @@
-// The one reading of a payload, which every kind of rule shares. Used by transform.ts and columns.ts. Pure.
+// The one reading of a payload, which every kind of rule shares. Pure.
 //
 //   1. Text loses the NUL with which a program in C closes it.
 //   2. What Python and C write for a float that JSON lacks is null, alone or within a document.
@@ -35,6 +35,11 @@ export function jsonIn(bytes: Buffer, nonNumber: string | null = null): unknown 
   let value = parseJson(text);
   if (value === undefined) value = withNonNumbers(text, nonNumber);
   return value !== undefined && mayHideType(text) ? withPlainTypes(value) : value;
+}
+
+/** Whether the text is nothing but a word for NaN or an infinity. */
+export function isNonNumberWord(text: string): boolean {
+  return withNonNumbers(text, null) === null;
 }
 
 /** False if jsonIn() is sure to find no NaN and no infinity. */

@@ -27,6 +27,7 @@ import { type ChangedValue, numberIn } from './pace.ts';
 import {
   beginsLikeJson,
   beginsLikeObject,
+  isNonNumberWord,
   jsonIn,
   mayHaveNonNumbers,
   syntaxErrorOf,
@@ -134,6 +135,8 @@ export class Transform {
   private isUnparsed = false;
   /** The bytes of which `payload` is the JSON value; valid while its message is being handled. */
   private json: Buffer | null = null;
+  /** The payload as text, if it is only a word for NaN or an infinity. */
+  private bareWord: string | null = null;
   /** See withWords(); undefined until it is needed. */
   private worded: WordedMessage | null | undefined;
   /** With `each`: the items of the message, and the index of the one at hand. */
@@ -185,6 +188,7 @@ export class Transform {
     this.syntaxError = undefined;
     this.isUnread = false;
     this.json = null;
+    this.bareWord = null;
     this.worded = undefined;
     scope.qos = QOS[qos];
     scope.retain = input.retain;
@@ -198,7 +202,9 @@ export class Transform {
       const form = rule.options.payload;
       if (decoded === undefined && (form === 'auto' || form === 'json')) this.json = payloadOf(input);
       const parsed = this.json === null ? decoded : jsonIn(this.json);
-      this.isUnparsed = parsed === undefined;
+      const text = parsed === null ? unparsed(payloadOf(input), form) : null;
+      if (typeof text === 'string' && isNonNumberWord(text)) this.bareWord = text;
+      this.isUnparsed = parsed === undefined || (this.bareWord !== null && rule.namesNonNumber);
       if (this.isUnparsed && form === 'json') return 'not-json';
       scope.payload = this.isUnparsed ? unparsed(payloadOf(input), form) : parsed;
     }
@@ -370,11 +376,21 @@ export class Transform {
   }
 
   private isBroken(): boolean {
-    const { options, takesBroken, readsFields } = this.rule;
+    const { options, takesBroken } = this.rule;
     if (!this.isUnparsed || options.payload !== 'auto' || takesBroken) return false;
-    const payload = this.scope.payload as UnparsedPayload;
-    // Binary data may begin with any bytes, but has no fields. JSON in Latin-1 does.
-    return (typeof payload === 'string' || readsFields) && beginsLikeObject(payload);
+    return beginsLikeObject(this.scope.payload as UnparsedPayload);
+  }
+
+  /** An expression that cannot take a bare `nan` or `inf` as null, such as string(payload), gets the word. */
+  private evaluate(expression: Expression): unknown {
+    const { scope, bareWord } = this;
+    const { maxValues } = this.rule.options;
+    try {
+      return expression.evaluate(scope, maxValues);
+    } catch (error) {
+      if (bareWord === null || scope.payload !== null) throw error;
+      return expression.evaluate({ ...scope, payload: bareWord }, maxValues);
+    }
   }
 
   private takeItem({ keys, values }: Items, index: number): void {
@@ -441,7 +457,7 @@ export class Transform {
     const { changed } = this.rule;
     if (changed === null) return null;
     try {
-      const value = changed.evaluate(this.scope, this.rule.options.maxValues);
+      const value = this.evaluate(changed);
       if (typeof value === 'string') return { text: writeJson(value), number: numberIn(value) };
       if (typeof value !== 'number' && typeof value !== 'bigint') return { text: writeJson(value), number: null };
       return { text: String(value), number: typeof value === 'bigint' || Number.isFinite(value) ? value : null };
@@ -453,9 +469,9 @@ export class Transform {
 
   /** The value of `changed` in a message that `where` has just rejected; null if that says nothing about the value. */
   observedValue(): ChangedValue | null {
-    const { observes, options } = this.rule;
+    const { observes } = this.rule;
     try {
-      return observes?.evaluate(this.scope, options.maxValues) === true ? this.changedValue() : null;
+      return observes !== null && this.evaluate(observes) === true ? this.changedValue() : null;
     } catch {
       return null;
     }
@@ -477,7 +493,7 @@ export class Transform {
     const { where } = this.rule;
     if (where === null) return 'passed';
     try {
-      const value = where.evaluate(this.scope, this.rule.options.maxValues);
+      const value = this.evaluate(where);
       if (value === true) return 'passed';
       if (value === false) return 'filtered';
       this.error = `where: the value must be a bool, not ${kindOf(value)}`;
@@ -501,7 +517,7 @@ export class Transform {
     for (let i = 0; i < rule.set.length; i++) {
       const [name, expression] = rule.set[i];
       try {
-        const value = expression.evaluate(this.scope, rule.options.maxValues);
+        const value = this.evaluate(expression);
         // In JSON, only a mistake in the rule gives such a number.
         if (typeof value === 'number' && !Number.isFinite(value) && !this.measured)
           throw new Error(`${value} has no JSON form`);
@@ -532,7 +548,7 @@ export class Transform {
       const [name, expression] = rule.set[i];
       let member = 'null';
       try {
-        const value = expression.evaluate(this.scope, rule.options.maxValues);
+        const value = this.evaluate(expression);
         // double() makes NaN of the word "nan".
         const isNonNumber = typeof value === 'number' && !Number.isFinite(value);
         if (isNonNumber && !this.measured)
@@ -562,9 +578,9 @@ export class Transform {
 
   /** The result is `value`, or else the item. */
   private buildValue(): TransformOutcome {
-    const { value: expression, options } = this.rule;
+    const { value: expression } = this.rule;
     try {
-      const value = expression === null ? this.scope.item : expression.evaluate(this.scope, options.maxValues);
+      const value = expression === null ? this.scope.item : this.evaluate(expression);
       if (typeof value === 'number' && !Number.isFinite(value) && !this.measured)
         throw new Error(`${value} has no JSON form`);
       if (expression !== null && value instanceof Uint8Array) {

@@ -238,6 +238,24 @@ describe('payloads that are nearly JSON', () => {
     expect(resultOf(rule, payload)).toBe(expected);
   });
 
+  test.each([
+    [{ where: "payload != 'nan'" }, 'nan', 'where is false'],
+    [{ where: "payload == 'nan'" }, 'nan\0', 'nan\0'],
+    [{ where: "!(payload in ['NaN', 'unavailable'])" }, 'NaN', 'where is false'],
+    [{ where: "payload.a != 'nan'", set: { v: 'payload.a' } }, '{"a":nan}', '{"v":null}'],
+    [{ where: 'double(payload) > 80' }, 'inf', 'inf'],
+    [{ where: 'double(payload) > 80' }, '-inf', 'where is false'],
+    [{ set: { v: 'string(payload)' } }, 'Infinity', '{"v":"Infinity"}'],
+    [{ set: { v: 'payload' } }, 'nan', '{"v":null}'],
+    [{ where: "payload.contains('ERROR')" }, '{"l":"ERROR"}\n{"l":1}', '{"l":"ERROR"}\n{"l":1}'],
+    [{ where: "payload != 'offline'" }, '{"a":1,}', '{"a":1,}'],
+    [{ changed: 'payload' }, '{"a":1,}', '{"a":1,}'],
+    [{ set: { v: 'payload' } }, '{"a', '{"v":"{\\"a"}'],
+    [{ set: { '*': 'flatten(payload)' } }, '{"a":1', 'the payload is not JSON since it ends too early'],
+  ])('%j gets %j as text only if it reads text', (rule, payload, expected) => {
+    expect(resultOf(rule, payload)).toBe(expected);
+  });
+
   const BROKEN = '{"battery":60,"heat":ovf}';
   const LIST = '[60,ovf]';
 
