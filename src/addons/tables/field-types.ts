@@ -2,22 +2,26 @@
 // the types again in each shard. So the first value decides here, until the field's expression changes or the server
 // names another type. A value that does not fit goes into a field beside it.
 //
-// A number *tries* its own field in every batch, whatever type that has here: the server may have begun a new shard,
-// lost the measurement, or have no types at all. If the server takes the batch, the field is a float from then on.
+// A field whose only text so far is one word, such as "error", may be meant for numbers. So a number *tries* it in
+// every batch: the server may have begun a new shard, lost the measurement, or have no types at all. If the server
+// takes the batch, the field is a float from then on. That hides its earlier values from queries, so no number tries
+// a field that has got a boolean or a second text.
 //
 //   table  FIELDS_TABLE and the name of the table
 //   key    the name of the field
-//   value  a JSON list: its type, its column, and the digest of what has filled that column
+//   value  a JSON list: its type, its column, the digest of what has filled that column, and KnownField.texts
 import { createHash } from 'node:crypto';
 import { parseJson } from '../../base/text/json.ts';
 import type { StateTables } from '../../broker/broker.ts';
-import { SPREAD } from '../../formats/row.ts';
+import { isMissing, SPREAD } from '../../formats/row.ts';
 import type { FillingRule } from '../rules/rules.ts';
 import { escapeName } from './line-protocol.ts';
 
 export const FIELDS_TABLE = 'table-fields:';
 /** Version 1 names one conflict in each answer, and a hundred lasting ones must not cost a hundred requests. */
 const MAX_FAILED_TRIALS = 4;
+/** Texts are told apart by their beginnings, which keeps the stored ones short. */
+const TEXT_CHARACTERS = 64;
 
 /** The types that InfluxDB knows. */
 const TYPES = ['float', 'integer', 'unsigned', 'boolean', 'string'] as const;
@@ -37,10 +41,12 @@ export interface KnownField {
   readonly column: string;
   /** The text before its value in a line. */
   readonly prefix: string;
+  /** The one text that it has got from its present expression, or none. null once no number may try it. */
+  readonly texts: readonly string[] | null;
 }
 
-function knownField(name: string, type: FieldType, column: string): KnownField {
-  return { name, type, column, prefix: `${escapeName(name)}=` };
+function knownField(name: string, type: FieldType, column: string, texts: KnownField['texts'] = []): KnownField {
+  return { name, type, column, texts, prefix: `${escapeName(name)}=` };
 }
 
 export class FieldTypes {
@@ -86,9 +92,9 @@ export class FieldTypes {
     this.fields.clear();
     for (const [name, text] of [...(memory.state.all.get(this.table) ?? [])]) {
       const row = parseJson(text);
-      const [type, column, digest] = Array.isArray(row) ? row : [];
+      const [type, column, digest, texts = null] = Array.isArray(row) ? row : [];
       if (TYPES.includes(type) && digest === this.digestOf(column))
-        this.fields.set(name, knownField(name, type, column));
+        this.fields.set(name, knownField(name, type, column, texts));
       else memory.state.delete(this.table, name);
     }
   }
@@ -112,10 +118,10 @@ export class FieldTypes {
       if (name !== column && taken.includes(name)) continue;
       if (!mayAdd && !this.fields.has(name)) return null;
       const field = this.fields.get(name) ?? this.remember(knownField(name, FIRST_TYPES[sort], column));
-      if (fits(value, field.type) && !this.contested.has(name)) return field;
-      if (sort !== 'number' || name !== column || this.learned.has(name) || this.failedTrials >= MAX_FAILED_TRIALS)
-        continue;
-      const float = this.tried.get(name) ?? { ...field, type: 'float' };
+      if (fits(value, field.type) && !this.contested.has(name)) return this.noteValue(field, value);
+      const mayTry = sort === 'number' && name === column && field.texts !== null;
+      if (!mayTry || this.learned.has(name) || this.failedTrials >= MAX_FAILED_TRIALS) continue;
+      const float = this.tried.get(name) ?? knownField(name, 'float', column);
       this.tried.set(name, float);
       return float;
     }
@@ -138,6 +144,16 @@ export class FieldTypes {
     return true;
   }
 
+  private noteValue(field: KnownField, value: FieldValue): KnownField {
+    const { texts } = field;
+    if (texts === null) return field;
+    if (typeof value === 'boolean') return this.remember({ ...field, texts: null });
+    if (typeof value !== 'string') return field;
+    const text = value.slice(0, TEXT_CHARACTERS);
+    if (texts[0] === text || isMissing(value)) return field;
+    return this.remember({ ...field, texts: texts.length === 0 ? [text] : null });
+  }
+
   private learn(name: string, type: FieldType): boolean {
     const field = this.fields.get(name);
     if (field === undefined || this.contested.has(name) || (field.type === type && !this.tried.has(name))) return false;
@@ -147,9 +163,9 @@ export class FieldTypes {
   }
 
   private remember(field: KnownField): KnownField {
-    const { name, type, column } = field;
+    const { name, type, column, texts } = field;
     this.fields.set(name, field);
-    this.memory?.state.put(this.table, name, JSON.stringify([type, column, this.digestOf(column)]));
+    this.memory?.state.put(this.table, name, JSON.stringify([type, column, this.digestOf(column), texts]));
     return field;
   }
 

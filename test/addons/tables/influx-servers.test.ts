@@ -252,9 +252,22 @@ describe.skipIf(!hasInflux)('a table (needs influxd)', () => {
     expect(await fieldsOf(`${table} WHERE time > ${t + 9}s`)).toEqual([{ v: 2 }, { v: 3 }]);
   });
 
+  it.each([
+    ['states', 'run', 'idle', '1.10'],
+    ['switches', true, true, false],
+  ])('keeps the type of %s when a number begins the next shard', async (table, first, second, last) => {
+    const t = 1_700_000_000;
+    await use(table, 'v = "payload.v", time = "payload.t"');
+    for (const [i, v] of [first, second].entries()) await send(table, [{ v, t: t + i }]);
+    // Other rules make the table read its stored types again.
+    await use(table, 'v = "payload.v", time = "payload.t", other = "null"');
+    for (const [i, v] of [0, last].entries()) await send(table, [{ v, t: t + 2e6 + i }]);
+    expect(await fieldsOf(table)).toEqual([{ v: first }, { v: second }, { v_number: 0 }, { v: last }]);
+  });
+
   it('gives numbers their field back when the measurement is dropped', async () => {
     await use('dropped', 'v = "payload.v"');
-    for (const v of ['error', 1]) await send('dropped', [{ v }]);
+    for (const v of ['error', 'unavailable', 'error', 1]) await send('dropped', [{ v }]);
     await influx.query('DROP MEASUREMENT dropped');
     await send('dropped', [{ v: 2 }]);
     expect(await fieldsOf('dropped')).toEqual([{ v: 2 }]);
@@ -309,6 +322,8 @@ describe.skipIf(!hasInflux)('a table (needs influxd)', () => {
     ['beside', '[]', `set { ${TIMED}, key = key }`, KEYS.map((key) => ({ key, key_tag: key }))],
     ['tagged', '[name]', `set { ${TIMED}, name = key, v = item }`, KEYS.map((name, v) => ({ name, v }))],
     ['apart', '[]', `set { ${TIMED}, "*" = "{key: item}" }`, [{ a: 0, b: 1, c: 2 }]],
+    ['shared', '[]', `set { ${TIMED}, "*" = "{key: item}", q = "item >= 0" }`, [{ a: 0, b: 1, c: 2, q: true }]],
+    ['equal', '[]', `set { ${TIMED}, v = "item * 0" }`, KEYS.map((key) => ({ key, v: 0 }))],
     ['picked', '[]', `set { ${TIMED}, x = "key == 'b' ? item : null", s = topic }`, [{ x: 1, s: 'picked' }]],
     ['single', '[]', `where = "key == 'b'", set { ${TIMED}, v = item }`, [{ v: 1 }]],
     ['stepped', '[]', 'set { time = "payload.t + item", v = item }', KEYS.map((_, v) => ({ v }))],
@@ -320,18 +335,18 @@ describe.skipIf(!hasInflux)('a table (needs influxd)', () => {
     expect(await fieldsOf(table)).toEqual(points);
   });
 
-  it('keeps an item in its series when it comes alone', async () => {
-    await bench.use(`${tableConf('lone', `url = "${influx.url}", tags = []`, `${TIMED}, v = item`)}
+  it('tags only the message whose items would lose a value', async () => {
+    await bench.use(`${tableConf('lone', `url = "${influx.url}", tags = []`, `${TIMED}, "*" = item`)}
       rules.lone.each = "payload.v"`);
-    await send('lone', [
-      { t: 1_700_000_000, v: { a: 1 } },
-      { t: 1_700_000_001, v: { a: 2, b: 3 } },
-    ]);
-    expect(await fieldsOf('lone')).toEqual([
-      { key: 'a', v: 1 },
-      { key: 'a', v: 2 },
-      { key: 'b', v: 3 },
-    ]);
+    const lists = [[{ a: 1 }], [{ a: 2 }, { a: 2 }], [{ a: 3 }, { a: 4 }], [{ a: 5 }, { b: 6 }]];
+    await send(
+      'lone',
+      lists.map((v, i) => ({ t: 1_700_000_000 + i, v })),
+    );
+    // The server returns the points of one time in any order.
+    expect(new Set(await fieldsOf('lone'))).toEqual(
+      new Set([{ a: 1 }, { a: 2 }, { key: '0', a: 3 }, { key: '1', a: 4 }, { a: 5, b: 6 }]),
+    );
   });
 
   it('learns that another program has begun a field as an integer', async () => {
