@@ -18,7 +18,10 @@ function setZone(zone: string): void {
 
 it.each([
   ...['Europe/Berlin', ':Asia/Kolkata', 'UTC', 'Etc/GMT-3', 'EST5EDT', 'UTC0', 'CST-8'].map((zone) => [zone, null]),
-  ['Europe/Wienna', 'Europe/Vienna'],
+  ['America/New York', 'America/New_York'],
+  ['Europe-Vienna', 'Europe/Vienna'],
+  // These get the general example, and no zone that is only spelt or abbreviated alike.
+  ...['Asia/Beijing', 'JST', 'IST', 'PST', 'CST', 'BST'].map((zone) => [zone, 'Europe/Berlin']),
   ['europe/paris', 'Europe/Paris'],
   ['Toronto', 'America/Toronto'],
   ['CET-1CEST,M3.5.0,M10.5.0/3', 'Europe/Berlin'],
@@ -31,6 +34,7 @@ it.each([
 it.each([
   ['Europe/Berln', 'window = ["06:00"]', 1, ['RULE-LOCAL', 'RULE-TZ']],
   ['Europe/Berln', 'window = 1d', 1, ['RULE-LOCAL', 'RULE-TZ']],
+  ['JST', 'window = 1d', 1, ['RULE-LOCAL', 'RULE-TZ']],
   ['Europe/Berln', 'window = 1h', 1, []],
   ['Europe/Berlin', 'window = 1d', 0, ['RULE-LOCAL']],
 ])('with TZ=%s and %s, check has %d warnings, and the gateway starts and logs %j', async (zone, keys, count, ids) => {

@@ -6,7 +6,6 @@ import { readFileSync, realpathSync, statSync } from 'node:fs';
 import { offsetText } from '../../base/text/units.ts';
 import type { RuleConfig } from '../../config/rules.ts';
 import { DAY_MS } from '../../config/schema/rules.ts';
-import { nearest } from '../../config/values.ts';
 
 const LOCALTIME = '/etc/localtime';
 const ZONES = '/usr/share/zoneinfo/';
@@ -58,7 +57,8 @@ export function zoneProblem(): string | null {
   const own = yearText(ownOffsets());
   // The system reads a name that it does not know as UTC too, so the offsets would agree.
   if (/^[a-z][^\d]*$/i.test(given) && !given.startsWith('posix/')) {
-    const name = canonicalName(given) ?? nearestName(given);
+    // An abbreviation has several meanings: Node.js takes BST for Bangladesh.
+    const name = (given.includes('/') ? canonicalName(given) : null) ?? respelt(given);
     return `TZ=${given} is not the name of a zone, so the gateway counts in ${own}; ${adviceFor(name)}`;
   }
   const system = systemOffsets();
@@ -77,8 +77,10 @@ function yearText([january, july]: readonly string[]): string {
   return january === july ? january : `${january} in January and ${july} in July`;
 }
 
+/** For an abbreviation such as JST, Node.js names a zone but counts in UTC. That name is left out. */
 function ownName(): string | undefined {
-  return Intl.DateTimeFormat().resolvedOptions().timeZone;
+  const name: string | undefined = Intl.DateTimeFormat().resolvedOptions().timeZone;
+  return name !== undefined && offsetsOf(name)?.join() === ownOffsets().join() ? name : undefined;
 }
 
 /** null if Node.js has no such zone. */
@@ -86,12 +88,11 @@ function canonicalName(timeZone: string): string | null {
   return orNull(() => Intl.DateTimeFormat('en', { timeZone }).resolvedOptions().timeZone);
 }
 
-function nearestName(given: string): string | null {
-  const names = Intl.supportedValuesOf('timeZone');
-  const spellings = new Map<string, string>();
-  // A city alone is a usual mistake too.
-  for (const name of names) spellings.set(name.toLowerCase(), name).set(name.replace(/.*\//, '').toLowerCase(), name);
-  return spellings.get(nearest(given, spellings.keys()) ?? '') ?? null;
+/** The zone or its city, apart from case and separators. A name that is only similar may be hours away. */
+function respelt(given: string): string | null {
+  const lettersOf = (text: string): string => text.toLowerCase().replace(/[^a-z]/g, '');
+  const isMeant = (name: string): boolean => [name, name.replace(/.*\//, '')].map(lettersOf).includes(lettersOf(given));
+  return Intl.supportedValuesOf('timeZone').find(isMeant) ?? null;
 }
 
 function instants(): Date[] {
