@@ -86,7 +86,9 @@ test.each<[Partial<RuleOptions>, string]>([
   [{ payload: 'text' }, '{"a": text/plain'],
   [{ lenient: true }, '{"a": text/plain'],
   [{ fallbackTopic: 'other' }, '{"a": text/plain'],
+  [{ value: 'payload' }, '{"a": text/plain'],
   [{ value: '' }, '{"a": given'],
 ])('the rule %j makes of broken JSON: %s', (keys, result) => {
-  expect(resultsOf({ value: 'payload', ...keys }, Buffer.from('{"a":'))).toEqual([result]);
+  const value = 'type(payload) == map ? payload.a : payload';
+  expect(resultsOf({ value, ...keys }, Buffer.from('{"a":'))).toEqual([result]);
 });
