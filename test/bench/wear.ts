@@ -23,6 +23,7 @@ const SECONDS = 60;
 /** The longest wait for a checkpoint. */
 const CHECKPOINT_MS = 180_000;
 const SIDE_BY_SIDE = 4;
+const KEPT_ROWS = 100_000;
 const PAYLOAD_BYTES = 200;
 const MOST_P99_MS = 300;
 
@@ -43,6 +44,8 @@ interface Load {
   /** The messages a second that it must reach, if that is less than `rate`. */
   readonly slowedTo?: number;
   readonly warmUpMs?: number;
+  /** Readings that are published flat out before the devices begin. */
+  readonly earlierRows?: number;
 }
 
 const AT_200 = { devices: 500, rate: 200 };
@@ -60,22 +63,26 @@ function atBothRates(name: string, goals: [number, number], more: Partial<Load>)
 
 /** 100 devices, each with a reading a second for one rule. */
 function ruled(name: string, goal: number, rule: string, more: Partial<Load> = {}): Load {
-  const table = rule.includes('to_table') ? 'tables.rows { path = "{disk}/rows.db", keep = 60s }' : '';
+  const table = rule.includes('to_table') ? `tables.rows { path = "{disk}/rows.db", keep_rows = ${KEPT_ROWS} }` : '';
   const settings = `rules.r { from = "plant/+", ${rule} }\n${table}`;
   return { name, devices: 100, rate: 100, goal, to: 'rules', settings, ...more };
 }
 
-/** Until `keep` has begun to delete. */
-const DELETING = { warmUpMs: 70_000 };
-const FIELDS = 'heat = "payload.heat", power = "payload.power", state = "payload.state"';
+/** The table is full from the start, so as many rows are deleted as are written. */
+const DELETING = { earlierRows: KEPT_ROWS };
+const WHOLE = 'to_table = rows, set { topic = topic, payload = rawPayload }';
+const FIELDS = `to_table = rows
+  set { topic = topic, heat = "payload.heat", power = "payload.power", state = "payload.state" }`;
 const WINDOW = 'window = 1m, value = "payload.heat", to = "minute/{1}"';
 
 const LOADS: readonly Load[] = [
-  ruled('whole payloads into a table', 16, 'to_table = rows, set { topic = topic, payload = rawPayload }', DELETING),
-  ruled('three fields into a table', 11, `to_table = rows, set { topic = topic, ${FIELDS} }`, DELETING),
+  ruled('whole payloads into a table', 16, WHOLE),
+  ruled('whole payloads into a table that deletes as many', 28, WHOLE, DELETING),
+  ruled('three fields into a table', 11, FIELDS),
+  ruled('three fields into a table that deletes as many', 24, FIELDS, DELETING),
   ruled('windows of a minute', 5.5, WINDOW),
   ruled('windows of a minute, QoS 0', 1, WINDOW, { qos: 0 }),
-  ruled('`throttle = 1m`', 6, 'throttle = 1m, to = "minute/{1}"'),
+  ruled('`throttle = 1m`', 9, 'throttle = 1m, to = "minute/{1}"'),
   { name: 'uplink online', devices: 100, rate: 20, goal: 0.5, to: 'uplink' },
   { name: 'uplink online', ...AT_200, goal: 1, to: 'uplink' },
   { name: 'uplink online', devices: 2000, rate: 2000, goal: 5, to: 'uplink' },
@@ -159,6 +166,23 @@ function reading(number: number): string {
   return `${(head + randomBytes(PAYLOAD_BYTES / 2).toString('hex')).slice(0, PAYLOAD_BYTES - 2)}"}`;
 }
 
+/** Publishes readings at QoS 1, a thousand at a time, and waits until all are acknowledged. */
+function fill(socket: net.Socket, count: number): Promise<void> {
+  let sent = 0;
+  let acknowledged = 0;
+  return new Promise((resolve) =>
+    listen(socket, ({ cmd }) => {
+      if (cmd === 'puback' && ++acknowledged === count) resolve();
+      for (; sent < Math.min(count, acknowledged + 1000); sent++) {
+        const [topic, messageId] = [`plant/dev${sent % 100}`, (sent % 65_535) + 1];
+        socket.write(
+          generate({ cmd: 'publish', topic, payload: reading(sent), qos: 1, retain: false, dup: false, messageId }),
+        );
+      }
+    }),
+  );
+}
+
 async function measure(root: string, load: Load, leastSeconds: number, workers: NngPeers) {
   const { devices, rate, to, qos = 1, retain = false, habit, slowedTo = rate } = load;
   const ending = new AbortController();
@@ -216,6 +240,7 @@ async function measure(root: string, load: Load, leastSeconds: number, workers: 
   };
   try {
     await gateway.start();
+    if (load.earlierRows !== undefined) await fill(connect('earlier', true), load.earlierRows);
     if (to === 'work') workers.run(`ipc://${gateway.folder}/w.ipc`);
     if (to === 'session') {
       const subscriptions = [{ topic: 'plant/#', qos: 1 as const }];
