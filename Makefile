@@ -88,7 +88,7 @@ check-lint:
 check-types:
 	GOGC=400 node_modules/.bin/tsc --noEmit --checkers 1
 check-pages:
-	GOGC=400 node_modules/.bin/tsc --noEmit --checkers 1 -p src/console/web
+	GOGC=400 node_modules/.bin/tsc --noEmit --checkers 1 -p src/tools/console
 check-layers:
 	node --import tsx scripts/layers.ts
 check-generated:
@@ -212,7 +212,7 @@ docs: setup ## write etc/*.reference.*, docs/reference, the pages on moving in a
 	npx tsx scripts/file-lists.ts
 
 untranslated: setup ## list what lacks its Chinese; a release must have nothing
-	npx tsx test/console/untranslated.ts
+	npx tsx test/tools/console/untranslated.ts
 
 translated: setup ## record that docs/zh is up to date with the English pages
 	npx tsx test/docs/translations.ts

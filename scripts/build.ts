@@ -6,7 +6,7 @@ import { chmodSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, st
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build, type Plugin, stop } from 'esbuild';
-import { OPTIONAL_FEATURES } from '../src/base/system/packages.ts';
+import { OPTIONAL_FEATURES } from '../src/core/base/system/packages.ts';
 import { lazyBuiltins } from './build/builtins.ts';
 import { CORE, coreApart, oneCore } from './build/core.ts';
 import { writeDeclarations } from './build/declarations.ts';
@@ -44,15 +44,15 @@ function sourcesOf(folder: string): string[] {
 }
 
 /**
- * Bundle names: src/store/sqlite/worker.ts becomes dist/worker.js, next to the chunk that starts it; other workers
+ * Bundle names: src/core/store/sqlite/worker.ts becomes dist/worker.js, next to the chunk that starts it; other workers
  * become <folder>-worker.js.
  */
 function entryPoints(): Record<string, string> {
   const entries: Record<string, string> = {
     main: path.join(root, 'src/main.ts'),
-    index: path.join(root, 'src/library/library.ts'),
-    aedes: path.join(root, 'src/library/aedes/aedes.ts'),
-    nng: path.join(root, 'src/library/nng/nng.ts'),
+    index: path.join(root, 'src/tools/library/library.ts'),
+    aedes: path.join(root, 'src/tools/library/aedes/aedes.ts'),
+    nng: path.join(root, 'src/tools/library/nng/nng.ts'),
   };
   for (const file of sourcesOf(path.join(root, 'src'))) {
     if (path.basename(file) !== 'worker.ts') continue;

@@ -4,9 +4,9 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { ERRORS } from '../src/base/errors.ts';
-import { MESSAGES } from '../src/base/log/messages.ts';
-import { FOREIGN } from '../src/config/schema/foreign.ts';
+import { ERRORS } from '../src/core/base/errors.ts';
+import { MESSAGES } from '../src/core/base/log/messages.ts';
+import { FOREIGN } from '../src/gateway/config/schema/foreign.ts';
 import { cliMarkdown } from './docs/cli-reference.ts';
 import { metricsMarkdown } from './docs/metrics.ts';
 import { fromMosquitto, fromNanomq } from './docs/moving.ts';

@@ -2,13 +2,14 @@
 // stages only from their seam file, no cycles, no barrels, no state and no effects at import time, no two exported
 // types of one name. Prints file:line for each violation and exits 1. The table is the architecture in one place; a new
 // folder needs a row here. Also runs the checks of width.ts, on src/, test/ and scripts/, of drawings.ts, of
-// keys.ts and of prose-keys.ts.
+// features.ts, of keys.ts and of prose-keys.ts.
 import { readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import { ROOT } from '../src/config/schema/schema.ts';
+import { ROOT } from '../src/gateway/config/schema/schema.ts';
 import { checkDrawing } from './check/drawings.ts';
 import { checkEffects } from './check/effects.ts';
+import { checkFeatures, featureLayerOf, unusedEntries } from './check/features.ts';
 import { checkHeads } from './check/heads.ts';
 import { undeclaredFiles, undeclaredKeys } from './check/keys.ts';
 import { importOf, isNode, type Module, read, text } from './check/modules.ts';
@@ -16,7 +17,7 @@ import { checkProseKeys } from './check/prose-keys.ts';
 import { checkLines, checkProse } from './check/width.ts';
 
 interface Layer {
-  /** The top-level folder that contains this one, if any. */
+  /** The folder below src/ that contains this one, if any. */
   readonly within?: string;
   /** Folders whose code may be used. */
   readonly values: readonly string[];
@@ -27,7 +28,7 @@ interface Layer {
 const STAGES = ['transport', 'store', 'queue', 'auth', 'policy', 'delivery', 'router', 'admission', 'sp', 'broker'];
 const BELOW = [
   'base',
-  'formats',
+  'credentials',
   'outbound',
   'mqtt',
   'codec',
@@ -37,59 +38,66 @@ const BELOW = [
   'bridge',
   'proxy',
   'rules',
-  'archive',
+  'recording',
   'sparkplug',
 ];
 
 export const LAYERS: Readonly<Record<string, Layer>> = {
-  base: { values: [], seams: [] },
-  mqtt: { values: ['base'], seams: [] },
-  codec: { within: 'mqtt', values: ['base', 'mqtt'], seams: [] },
-  formats: { values: ['base'], seams: [] },
-  config: { values: ['base', 'formats', 'mqtt'], seams: [] },
-  outbound: { values: ['base'], seams: [] },
-  store: { values: ['base', 'outbound', 'mqtt', 'codec'], seams: [] },
-  transport: { values: ['base', 'formats', 'outbound', 'mqtt'], seams: [] },
-  queue: { values: ['base', 'mqtt'], seams: ['store'] },
-  auth: { values: ['base', 'formats', 'outbound', 'mqtt'], seams: ['transport', 'config'] },
-  policy: { within: 'broker', values: ['base', 'mqtt', 'config'], seams: ['auth'] },
-  delivery: { within: 'broker', values: ['base', 'mqtt', 'codec', 'queue'], seams: ['transport', 'store'] },
-  sp: { values: ['base', 'outbound', 'mqtt'], seams: ['transport', 'store'] },
-  router: { within: 'broker', values: ['base', 'mqtt'], seams: ['delivery', 'store'] },
-  session: { within: 'broker', values: ['base', 'mqtt', 'codec'], seams: STAGES },
-  admission: { within: 'broker', values: ['base', 'mqtt', 'codec'], seams: [...STAGES, 'session'] },
-  bridge: { values: ['base', 'mqtt', 'codec', 'queue'], seams: [...STAGES, 'config'] },
-  proxy: { values: ['base', 'formats', 'mqtt', 'codec'], seams: [...STAGES, 'config'] },
-  rules: { within: 'addons', values: ['base', 'formats', 'mqtt', 'codec', 'config'], seams: STAGES },
-  broker: { values: ['base', 'mqtt', 'codec', 'queue', 'session', 'admission', 'router', 'delivery'], seams: BELOW },
-  addons: { values: [], seams: [] },
-  archive: { within: 'addons', values: ['base', 'mqtt', 'store'], seams: STAGES },
-  sparkplug: { within: 'addons', values: ['base', 'mqtt'], seams: [...STAGES, 'config'] },
-  sink: { within: 'addons', values: ['base', 'mqtt', 'queue'], seams: [] },
-  webhook: { within: 'addons', values: ['base', 'outbound', 'mqtt', 'queue', 'sink'], seams: BELOW },
-  tables: {
-    within: 'addons',
-    values: ['base', 'formats', 'outbound', 'mqtt', 'queue', 'store', 'bridge', 'sink'],
+  base: { within: 'core', values: [], seams: [] },
+  mqtt: { within: 'core', values: ['base'], seams: [] },
+  codec: { within: 'core/mqtt', values: ['base', 'mqtt'], seams: [] },
+  credentials: { within: 'core', values: ['base'], seams: [] },
+  config: { within: 'gateway', values: ['base', 'credentials', 'mqtt'], seams: [] },
+  outbound: { within: 'core', values: ['base'], seams: [] },
+  store: { within: 'core', values: ['base', 'outbound', 'mqtt', 'codec'], seams: [] },
+  transport: { within: 'core', values: ['base', 'credentials', 'outbound', 'mqtt'], seams: [] },
+  queue: { within: 'core', values: ['base', 'mqtt'], seams: ['store'] },
+  auth: { within: 'core', values: ['base', 'credentials', 'outbound', 'mqtt'], seams: ['transport', 'config'] },
+  policy: { within: 'core/broker', values: ['base', 'mqtt', 'config'], seams: ['auth'] },
+  delivery: { within: 'core/broker', values: ['base', 'mqtt', 'codec', 'queue'], seams: ['transport', 'store'] },
+  sp: { within: 'core', values: ['base', 'outbound', 'mqtt'], seams: ['transport', 'store'] },
+  router: { within: 'core/broker', values: ['base', 'mqtt'], seams: ['delivery', 'store'] },
+  session: { within: 'core/broker', values: ['base', 'mqtt', 'codec'], seams: STAGES },
+  admission: { within: 'core/broker', values: ['base', 'mqtt', 'codec'], seams: [...STAGES, 'session'] },
+  bridge: { within: 'core', values: ['base', 'mqtt', 'codec', 'queue'], seams: [...STAGES, 'config'] },
+  proxy: { within: 'features', values: ['base', 'credentials', 'mqtt', 'codec'], seams: [...STAGES, 'config'] },
+  rules: { within: 'features', values: ['base', 'credentials', 'mqtt', 'codec', 'config'], seams: STAGES },
+  broker: {
+    within: 'core',
+    values: ['base', 'mqtt', 'codec', 'queue', 'session', 'admission', 'router', 'delivery'],
     seams: BELOW,
   },
-  tracing: { within: 'addons', values: ['base', 'outbound', 'mqtt'], seams: BELOW },
-  admin: { values: ['base', 'formats', 'mqtt'], seams: BELOW },
+  recording: { within: 'features', values: ['base', 'mqtt', 'store'], seams: STAGES },
+  sparkplug: { within: 'features', values: ['base', 'mqtt'], seams: [...STAGES, 'config'] },
+  sink: { within: 'core', values: ['base', 'mqtt', 'queue'], seams: [] },
+  webhook: { within: 'features', values: ['base', 'outbound', 'mqtt', 'queue', 'sink'], seams: BELOW },
+  tables: {
+    within: 'features',
+    values: ['base', 'credentials', 'outbound', 'mqtt', 'queue', 'store', 'bridge', 'sink'],
+    seams: BELOW,
+  },
+  tracing: { within: 'features', values: ['base', 'outbound', 'mqtt'], seams: BELOW },
+  admin: { within: 'tools', values: ['base', 'credentials', 'mqtt'], seams: BELOW },
   gateway: { values: [...BELOW, 'webhook', 'tables', 'tracing', 'admin'], seams: [] },
-  cli: { values: [...BELOW, 'tables', 'admin', 'gateway'], seams: [] },
-  library: { values: [...BELOW, 'gateway'], seams: [] },
+  cli: { within: 'tools', values: [...BELOW, 'tables', 'admin', 'gateway'], seams: [] },
+  library: { within: 'tools', values: [...BELOW, 'gateway'], seams: [] },
   /** src/main.ts. */
   '': { values: ['base', 'cli'], seams: [] },
 };
 
 /** Translation tables, whose keys are whole English paragraphs and cannot be wrapped. */
-const UNWRAPPED = /^console\/web\/chinese\/keys\//;
+const UNWRAPPED = /^tools\/console\/chinese\/keys\//;
 /** Files in test/ and scripts/ whose comments are checked. */
 const COMMENTED = /\.(?:tsx?|[cm]?js|c|py|sh)$/;
 /** Files that may depend on each other through types. */
 const TYPE_CYCLE_FILES = 3;
 
 /** May keep state that all gateways of a process share: the helper for name lookups, libc, and a read of /proc. */
-const PROCESS_WIDE: readonly string[] = ['outbound/lookup.ts', 'base/system/libc.ts', 'transport/peer/tcp-table.ts'];
+const PROCESS_WIDE: readonly string[] = [
+  'core/outbound/lookup.ts',
+  'core/base/system/libc.ts',
+  'core/transport/peer/tcp-table.ts',
+];
 
 /** Files that run at import time by design: the command, and worker threads. */
 function isEntry(file: string): boolean {
@@ -98,22 +106,22 @@ function isEntry(file: string): boolean {
 
 /** The console's pages are a separate program: only the rules for names, width and cycles apply. */
 function isPage(file: string): boolean {
-  return file.startsWith('console/web/');
+  return file.startsWith('tools/console/');
 }
 
 /** Code that the pages share with the gateway. It imports only types. */
 const FOR_PAGES = [
-  'base/bridge-state.ts',
-  'base/expiry.ts',
-  'admin/client.ts',
-  'base/backoff.ts',
-  'base/text/csv.ts',
-  'base/text/cut.ts',
-  'base/text/json-layout.ts',
-  'base/text/frame-tag.ts',
-  'base/text/phrases.ts',
-  'base/text/units.ts',
-  'mqtt/competing.ts',
+  'core/base/bridge-state.ts',
+  'core/base/expiry.ts',
+  'tools/admin/client.ts',
+  'core/base/backoff.ts',
+  'core/base/text/csv.ts',
+  'core/base/text/cut.ts',
+  'core/base/text/json-layout.ts',
+  'core/base/text/frame-tag.ts',
+  'core/base/text/phrases.ts',
+  'core/base/text/units.ts',
+  'core/mqtt/competing.ts',
 ];
 
 const TYPE_DECLARATIONS = ['ClassDeclaration', 'TSInterfaceDeclaration', 'TSTypeAliasDeclaration'];
@@ -126,8 +134,11 @@ export interface Violation {
 
 /** The row of LAYERS that a file below src/ belongs to. */
 export function layerOf(file: string): string {
-  const [outer = '', inner = ''] = file.split('/').slice(0, -1);
-  return LAYERS[inner]?.within === outer ? inner : outer;
+  const folders = file.split('/').slice(0, -1);
+  if (folders[0] === 'features') return featureLayerOf(file);
+  const isLayer = (name: string, i: number): boolean =>
+    name in LAYERS && (LAYERS[name].within ?? '') === folders.slice(0, i).join('/');
+  return folders.findLast(isLayer) ?? folders.join('/');
 }
 
 /** The path below src/ of a layer's seam file. */
@@ -229,7 +240,7 @@ class Check {
   }
 
   private barrels(module: Module): void {
-    if (['library/library.ts', 'library/nng/nng.ts'].includes(module.file)) return;
+    if (['tools/library/library.ts', 'tools/library/nng/nng.ts'].includes(module.file)) return;
     const folder = layerOf(module.file);
     for (const node of module.body) {
       if (node.type === 'ExportDefaultDeclaration') this.add(module, node.start, 'has a default export');
@@ -267,11 +278,18 @@ class Check {
 
 /** All violations in `files`: path below src/ to source text. `others` are files outside src/ that heads may name. */
 export function checkLayers(files: ReadonlyMap<string, string>, others: ReadonlySet<string> = new Set()): Violation[] {
-  const modules = [...files].map(([file, source]) => read(file, source));
+  return checkModules(modulesOf(files), others);
+}
+
+function modulesOf(files: ReadonlyMap<string, string>): Module[] {
+  return [...files].map(([file, source]) => read(file, source));
+}
+
+function checkModules(modules: readonly Module[], others: ReadonlySet<string>): Violation[] {
   const check = new Check(modules);
   check.run();
   const headed = modules.filter(({ file }) => !isPage(file));
-  return [...check.found, ...checkHeads(headed, others)];
+  return [...check.found, ...checkFeatures(modules), ...checkHeads(headed, others)];
 }
 
 function sourceFiles(folder: string): Map<string, string> {
@@ -295,7 +313,10 @@ if (process.argv[1] !== undefined && import.meta.url === pathToFileURL(process.a
     ),
   );
   const sources = sourceFiles(path.join(root, 'src'));
-  const found = checkLayers(sources, others).map((v) => ({ ...v, file: `src/${v.file}` }));
+  const modules = modulesOf(sources);
+  const found = checkModules(modules, others).map((v) => ({ ...v, file: `src/${v.file}` }));
+  for (const entry of unusedEntries(modules))
+    found.push({ file: 'scripts/check/features.ts', line: 1, text: `no import needs ${entry}; remove it` });
   for (const file of others)
     if (COMMENTED.test(file)) found.push(...checkProse(file, readFileSync(path.join(root, file), 'utf8')));
   for (const name of readdirSync(path.join(root, 'docs/drawings')).filter((name) => name.endsWith('.dot'))) {
@@ -312,12 +333,16 @@ if (process.argv[1] !== undefined && import.meta.url === pathToFileURL(process.a
       found.push(...checkProseKeys(ROOT, words, file, readFileSync(path.join(root, file), 'utf8')));
   for (const key of undeclaredKeys(ROOT))
     found.push({
-      file: 'src/config/schema/when.ts',
+      file: 'src/gateway/config/schema/when.ts',
       line: 1,
       text: `${key} needs a \`when\`: ALWAYS, or its conditions`,
     });
   for (const key of undeclaredFiles(ROOT))
-    found.push({ file: 'src/config/schema/key.ts', line: 1, text: `${key} needs a \`file\`: its use, or false` });
+    found.push({
+      file: 'src/gateway/config/schema/key.ts',
+      line: 1,
+      text: `${key} needs a \`file\`: its use, or false`,
+    });
   for (const { file, line, text: message } of found) console.error(`${file}:${line}: ${message}`);
   if (found.length > 0) process.exitCode = 1;
 }

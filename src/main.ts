@@ -29,7 +29,7 @@ if (isStart) {
   if (major >= 22 && major <= 26) setFlagsFromString('--no-maglev-destroy-on-background');
 }
 
-const run = isStart ? (await import('./cli/run.ts')).runStart : (await import('./cli/cli.ts')).runCli;
+const run = isStart ? (await import('./tools/cli/run.ts')).runStart : (await import('./tools/cli/cli.ts')).runCli;
 
 // A SIGUSR1 from before the handler has opened the debugger by now.
 if (isStart && process.features.inspector && !`${process.execArgv} ${process.env.NODE_OPTIONS}`.includes('--inspect')) {
@@ -40,7 +40,7 @@ if (isStart && process.features.inspector && !`${process.execArgv} ${process.env
 /** A closed pipe (`tidegate sub ... | head`) ends the command successfully; a full disk is an error. */
 async function onWritten(error: NodeJS.ErrnoException): Promise<void> {
   if (error.code === 'EPIPE') process.exit(0);
-  const { systemErrorText } = await import('./base/system/system-error.ts');
+  const { systemErrorText } = await import('./core/base/system/system-error.ts');
   process.stderr.write(`tidegate: standard output: ${systemErrorText(error)}\n`, () => process.exit(1));
 }
 

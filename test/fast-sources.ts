@@ -8,7 +8,7 @@ import type { TestProject } from 'vitest/node';
 
 const SOURCES = path.join(import.meta.dirname, '../src/');
 /** The folders below src/ whose worker.ts runs as a thread. */
-const THREADS = ['store/sqlite', 'addons/archive'];
+const THREADS = ['core/store/sqlite', 'features/recording'];
 
 /**
  * Exports never change in src/ (scripts/layers.ts), so they can become plain values. V8 gives an object its fast layout

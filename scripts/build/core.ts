@@ -1,15 +1,15 @@
 // The bundle for `tidegate start`: one file with everything that every start loads, plus files for lazy features. With
 // chunks shared by all commands, a start read 77 files, and resolving a file takes longer than reading it. Used by
-// build.ts for the entry src/cli/run.ts. Each lazy feature imports that entry, which is already loaded by then; so all
-// its modules have the same importers and esbuild keeps them together.
+// build.ts for the entry src/tools/cli/run.ts. Each lazy feature imports that entry, which is already loaded by then;
+// so all its modules have the same importers and esbuild keeps them together.
 // Source: https://esbuild.github.io/api/#splitting.
 import { readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import type { Plugin } from 'esbuild';
 
 const src = path.join(import.meta.dirname, '../../src');
-export const CORE = path.join(src, 'cli/run.ts');
-const COMMANDS = path.join(src, 'cli/cli.ts');
+export const CORE = path.join(src, 'tools/cli/run.ts');
+const COMMANDS = path.join(src, 'tools/cli/cli.ts');
 
 /** For the main bundle: `start` lives in a separate bundle, `name`. */
 export function coreApart(name: string): Plugin {

@@ -5,7 +5,7 @@ import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 
 /** The `types` of package.json's `exports`, below dist/types. */
-const ENTRIES = ['library/library.d.ts', 'library/aedes/aedes.d.ts', 'library/nng/nng.d.ts'];
+const ENTRIES = ['tools/library/library.d.ts', 'tools/library/aedes/aedes.d.ts', 'tools/library/nng/nng.d.ts'];
 const RELATIVE_IMPORT = /((?:from|import\()\s*['"])(\.{1,2}\/[^'"]+)\.ts(['"])/g;
 /** Since version 6, TypeScript does not load @types/node unless a file or tsconfig.json names it. */
 const NODE_TYPES = '/// <reference types="node" />\n';

@@ -1,5 +1,6 @@
 // Writes the list of files that the console serves from a folder (pages.json) and a compressed copy of each file that
-// compresses. Called by web.ts for the console and by site.ts for the documentation; read by src/admin/http/pages.ts.
+// compresses. Called by web.ts for the console and by site.ts for the documentation; read by
+// src/tools/admin/http/pages.ts.
 import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import path from 'node:path';

@@ -1,6 +1,6 @@
-// Builds the pages of the console (src/console/web) with esbuild, and lists the output in pages.json with a compressed
-// copy of each file. Run by scripts/build.ts and by `npx tsx scripts/build/web.ts`; writes dist/web. The pages load
-// nothing from other hosts.
+// Builds the pages of the console (src/tools/console) with esbuild, and lists the output in pages.json with a
+// compressed copy of each file. Run by scripts/build.ts and by `npx tsx scripts/build/web.ts`; writes dist/web. The
+// pages load nothing from other hosts.
 import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -8,7 +8,7 @@ import { build } from 'esbuild';
 import { writeList } from './page-list.ts';
 
 const root = path.join(import.meta.dirname, '../..');
-const web = path.join(root, 'src/console/web');
+const web = path.join(root, 'src/tools/console');
 
 /** Returns the input files, relative to the project root. */
 async function buildInto(folder: string): Promise<string[]> {

@@ -1,5 +1,6 @@
 // Checks that the source paths in a Graphviz drawing exist. A path is a word with a slash in a quoted label. It names a
 // folder or a file below src/, with or without ".ts". Called by layers.ts. Pure.
+import { TOP_FOLDERS } from './heads.ts';
 import type { LineViolation } from './width.ts';
 
 const QUOTED = /"(?:[^"\\]|\\.)*"/g;
@@ -15,7 +16,9 @@ function pathsIn(line: string): string[] {
 /** The paths in a drawing that name nothing among `sources`, which are the files below src/. */
 export function checkDrawing(file: string, drawing: string, sources: readonly string[]): LineViolation[] {
   const exists = (name: string): boolean =>
-    sources.some((source) => source === name || source === `${name}.ts` || source.startsWith(`${name}/`));
+    [name, ...TOP_FOLDERS.map((top) => `${top}/${name}`)].some((whole) =>
+      sources.some((source) => source === whole || source === `${whole}.ts` || source.startsWith(`${whole}/`)),
+    );
   return drawing.split('\n').flatMap((line, i) =>
     pathsIn(line)
       .filter((name) => !exists(name))

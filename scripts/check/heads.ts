@@ -1,6 +1,9 @@
 // Checks that every file named in a head comment of src/ exists. A head is the block of // lines a file opens with.
 import path from 'node:path';
 
+/** A path may leave these out. */
+export const TOP_FOLDERS = ['core', 'gateway', 'features', 'tools'] as const;
+
 /** One file of src/, as the check sees it. */
 export interface Headed {
   /** Path below src/. */
@@ -29,7 +32,7 @@ export function fileNamed(name: string, from: string, files: ReadonlySet<string>
     if (files.has(candidate)) return candidate;
     if (folder === '.') break;
   }
-  return null;
+  return TOP_FOLDERS.map((top) => `${top}/${name}`).find((candidate) => files.has(candidate)) ?? null;
 }
 
 /**

@@ -1,6 +1,6 @@
-// Finds keys of the schema that do not declare when they have an effect (src/config/schema/when.ts), or what the
-// gateway does with the file that they seem to name. Pure.
-import type { Key, KeyDoc } from '../../src/config/schema/key.ts';
+// Finds keys of the schema that do not declare when they have an effect (src/gateway/config/schema/when.ts), or what
+// the gateway does with the file that they seem to name. Pure.
+import type { Key, KeyDoc } from '../../src/gateway/config/schema/key.ts';
 
 const FILE_NAME = /(file|path|dir|folders?)$/;
 const FILE_EXAMPLE = /^\.?\/\w/;

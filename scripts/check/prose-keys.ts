@@ -4,7 +4,7 @@
 // Code in a sentence is taken for a key if it begins with a section (`mqtt.max_qos`) or is a setting (`qos = 1`). If
 // the sentence says whose it is ("`bind` on a listener", "the proxy's `bind`"), the key must be in that section. Any
 // other name with an underscore must be a key or occur in the sources, as the fields of REST and the log do.
-import type { Key } from '../../src/config/schema/key.ts';
+import type { Key } from '../../src/gateway/config/schema/key.ts';
 import { NANOMQ_KEYS } from '../docs/nanomq-keys.ts';
 import type { LineViolation } from './width.ts';
 

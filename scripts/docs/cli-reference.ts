@@ -1,6 +1,6 @@
 // docs/reference/cli.md: the help of every command, as `--help` prints it, with shared options described once.
 import type { Command } from 'commander';
-import { wholeProgram } from '../../src/cli/cli.ts';
+import { wholeProgram } from '../../src/tools/cli/cli.ts';
 import { sharedTexts } from './shared.ts';
 import { cell, table } from './table.ts';
 

@@ -4,11 +4,11 @@
 // from tidegate.d or the environment.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import type { BlockKeys, Key, KeyDoc } from '../../src/config/schema/key.ts';
-import { REPUBS, RULES } from '../../src/config/schema/rules.ts';
-import { ROOT } from '../../src/config/schema/schema.ts';
-import { DEFAULTS, Sink } from '../../src/config/sink.ts';
-import { textNode } from '../../src/config/text/node.ts';
+import { REPUBS, RULES } from '../../src/features/rules/keys/schema.ts';
+import type { BlockKeys, Key, KeyDoc } from '../../src/gateway/config/schema/key.ts';
+import { ROOT } from '../../src/gateway/config/schema/schema.ts';
+import { DEFAULTS, Sink } from '../../src/gateway/config/sink.ts';
+import { textNode } from '../../src/gateway/config/text/node.ts';
 import { allSpellings, SWITCHED_OFF } from './spellings.ts';
 
 export interface ConfigSchema {

@@ -5,10 +5,10 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Command } from 'commander';
-import { wholeProgram } from '../../src/cli/cli.ts';
-import { examplesOf } from '../../src/cli/examples.ts';
-import type { BlockKeys, Key } from '../../src/config/schema/key.ts';
-import { SECTIONS } from '../../src/config/schema/schema.ts';
+import type { BlockKeys, Key } from '../../src/gateway/config/schema/key.ts';
+import { SECTIONS } from '../../src/gateway/config/schema/schema.ts';
+import { wholeProgram } from '../../src/tools/cli/cli.ts';
+import { examplesOf } from '../../src/tools/cli/examples.ts';
 
 const root = path.join(import.meta.dirname, '../..');
 

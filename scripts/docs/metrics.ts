@@ -2,24 +2,24 @@
 // all features is started on loopback ports; the page lists its registry. Series that only appear with traffic or with
 // a lazily loaded engine are added from their tables.
 
-import { RULE_METRICS } from '../../src/addons/rules/metrics.ts';
-import { SPARKPLUG_METRICS } from '../../src/addons/sparkplug/metrics.ts';
-import { TABLE_METRICS } from '../../src/addons/tables/table.ts';
-import { TRACING_METRICS } from '../../src/addons/tracing/metrics.ts';
-import { WEBHOOK_METRICS } from '../../src/addons/webhook/webhook.ts';
-import { SITE_METRICS } from '../../src/admin/sites/collector.ts';
-import { HOOK_FAILURES } from '../../src/auth/hooks.ts';
-import type { MetricSpec } from '../../src/base/metrics.ts';
-import { BRIDGE_METRICS } from '../../src/bridge/counters.ts';
-import { UNPACK_METRICS } from '../../src/broker/admission/unpacker.ts';
-import { REDIS_METRICS } from '../../src/broker/aedes/metrics.ts';
-import { PAYLOAD_CHECKS } from '../../src/broker/policy/payload.ts';
-import { QUOTA_COUNTER } from '../../src/broker/policy/quota.ts';
+import { HOOK_FAILURES } from '../../src/core/auth/hooks.ts';
+import type { MetricSpec } from '../../src/core/base/metrics.ts';
+import { BRIDGE_METRICS } from '../../src/core/bridge/counters.ts';
+import { UNPACK_METRICS } from '../../src/core/broker/admission/unpacker.ts';
+import { PAYLOAD_CHECKS } from '../../src/core/broker/policy/payload.ts';
+import { QUOTA_COUNTER } from '../../src/core/broker/policy/quota.ts';
+import { REDIS_METRICS } from '../../src/features/aedes/metrics.ts';
+import { PLUGIN_CALLS, PLUGIN_TIME } from '../../src/features/plugins/plugins.ts';
+import { PROXY_METRICS, UPSTREAM_METRICS } from '../../src/features/proxy/metrics.ts';
+import { RULE_METRICS } from '../../src/features/rules/metrics.ts';
+import { SITE_METRICS } from '../../src/features/sites/collector.ts';
+import { SPARKPLUG_METRICS } from '../../src/features/sparkplug/metrics.ts';
+import { CLUSTER_METRICS } from '../../src/features/standby/part/metrics.ts';
+import { TABLE_METRICS } from '../../src/features/tables/table.ts';
+import { TRACING_METRICS } from '../../src/features/tracing/metrics.ts';
+import { WEBHOOK_METRICS } from '../../src/features/webhook/webhook.ts';
 import { CERTIFICATE_METRICS } from '../../src/gateway/certificates.ts';
-import { CLUSTER_METRICS } from '../../src/gateway/features/cluster/metrics.ts';
-import { PLUGIN_CALLS, PLUGIN_TIME } from '../../src/gateway/features/plugins/plugins.ts';
 import type { Gateway } from '../../src/gateway/gateway.ts';
-import { PROXY_METRICS, UPSTREAM_METRICS } from '../../src/proxy/metrics.ts';
 import { withGateway } from './sample-gateway.ts';
 
 /** Labels of series that the gateway below does not create. */

@@ -1,11 +1,11 @@
 // Generates docs/start/from-mosquitto.md from the importer's tables and docs/start/from-nanomq.md from the schema, so
 // that the pages always match the program. Called by docs.ts.
-import { MOSQUITTO_CHOICES } from '../../src/config/mosquitto/choices.ts';
-import type { Option, OptionVerdict } from '../../src/config/mosquitto/option.ts';
-import { OPTIONS } from '../../src/config/mosquitto/options.ts';
-import { NANOMQ_CHOICES } from '../../src/config/nanomq/choices.ts';
-import type { Inside, Key } from '../../src/config/schema/key.ts';
-import { ROOT } from '../../src/config/schema/schema.ts';
+import { MOSQUITTO_CHOICES } from '../../src/features/mosquitto-import/choices.ts';
+import type { Option, OptionVerdict } from '../../src/features/mosquitto-import/option.ts';
+import { OPTIONS } from '../../src/features/mosquitto-import/options.ts';
+import { NANOMQ_CHOICES } from '../../src/gateway/config/nanomq/choices.ts';
+import type { Inside, Key } from '../../src/gateway/config/schema/key.ts';
+import { ROOT } from '../../src/gateway/config/schema/schema.ts';
 import { NANOMQ_KEYS } from './nanomq-keys.ts';
 
 const SCOPES: readonly (readonly [string, (option: Option) => boolean])[] = [

@@ -2,10 +2,10 @@
 // Markdown tables. Called by scripts/docs.ts and by tests. Pure. In the files "##" starts a description and "#" marks a
 // key that is off or has no default.
 
-import type { TreeValue } from '../../src/config/config.ts';
-import type { BlockKeys, Key } from '../../src/config/schema/key.ts';
-import { SECTIONS } from '../../src/config/schema/schema.ts';
-import { conditionsOf } from '../../src/config/schema/when.ts';
+import type { TreeValue } from '../../src/gateway/config/config.ts';
+import type { BlockKeys, Key } from '../../src/gateway/config/schema/key.ts';
+import { SECTIONS } from '../../src/gateway/config/schema/schema.ts';
+import { conditionsOf } from '../../src/gateway/config/schema/when.ts';
 
 const HEAD = (dialect: string): string[] => [
   `## Every configuration key, in ${dialect}. Loading this file gives exactly the defaults.`,

@@ -6,7 +6,7 @@ import { withGateway } from './sample-gateway.ts';
 import { sharedTexts } from './shared.ts';
 import { cell, table } from './table.ts';
 
-/** The part of JSON Schema that admin/openapi/components.ts and gateway/manage/key-schema.ts use. */
+/** The part of JSON Schema that admin/openapi/components.ts and gateway/edits/key-schema.ts use. */
 interface Schema {
   readonly $ref?: string;
   readonly type?: string | readonly string[];

@@ -2,9 +2,9 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { systemClock } from '../../src/base/clock.ts';
-import type { Log } from '../../src/base/log/log.ts';
-import { loadConfig } from '../../src/config/load.ts';
+import { systemClock } from '../../src/core/base/clock.ts';
+import type { Log } from '../../src/core/base/log/log.ts';
+import { loadConfig } from '../../src/gateway/config/load.ts';
 import { createGateway, type Gateway } from '../../src/gateway/gateway.ts';
 
 /**

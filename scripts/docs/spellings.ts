@@ -1,9 +1,9 @@
 // The JSON Schema of one value, with the range and all the spellings that `tidegate check` accepts. A schema cannot
 // compute, so the range of a text such as "8MB" becomes a pattern, which judges a fraction only by its whole part.
-import type { Key } from '../../src/config/schema/key.ts';
-import { FALSE, TRUE } from '../../src/config/schema/keys.ts';
-import { DEFAULTS, Sink } from '../../src/config/sink.ts';
-import { DURATION_UNITS, RETENTION_UNITS } from '../../src/config/values.ts';
+import type { Key } from '../../src/gateway/config/schema/key.ts';
+import { FALSE, TRUE } from '../../src/gateway/config/schema/keys.ts';
+import { DEFAULTS, Sink } from '../../src/gateway/config/sink.ts';
+import { DURATION_UNITS, RETENTION_UNITS } from '../../src/gateway/config/values.ts';
 import type { ConfigSchema } from './editors.ts';
 
 const SIZES = { '[bB]?': 1, '[kK]([iI]?[bB])?': 2 ** 10, '[mM]([iI]?[bB])?': 2 ** 20, '[gG]([iI]?[bB])?': 2 ** 30 };

@@ -4,8 +4,8 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { systemClock } from '../../src/base/clock.ts';
-import { loadConfig } from '../../src/config/load.ts';
+import { systemClock } from '../../src/core/base/clock.ts';
+import { loadConfig } from '../../src/gateway/config/load.ts';
 import { createGateway } from '../../src/gateway/gateway.ts';
 
 const CONF = `listeners.tcp { bind = "127.0.0.1:0" }

@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { chmodSync, cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
-import { OPTIONAL_FEATURES, type OptionalFeature } from '../../src/base/system/packages.ts';
+import { OPTIONAL_FEATURES, type OptionalFeature } from '../../src/core/base/system/packages.ts';
 import { bundledPackages, extendNotices } from '../build/notices.ts';
 import { type Architecture, isBuiltFor } from './bundled-node.ts';
 

@@ -19,8 +19,8 @@ import {
 } from 'node:fs';
 import path from 'node:path';
 import { gzipSync } from 'node:zlib';
-import { wholeProgram } from '../../src/cli/cli.ts';
-import { completionScript, type Shell } from '../../src/cli/completion.ts';
+import { wholeProgram } from '../../src/tools/cli/cli.ts';
+import { completionScript, type Shell } from '../../src/tools/cli/completion.ts';
 import { addRuntime } from '../build/notices.ts';
 import { copyShipped, shippedFiles } from '../build/shipped.ts';
 import { manualPages } from '../docs/manual.ts';

@@ -11,8 +11,8 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import Database from 'libsql';
 import { connectAsync, type IClientOptions, type MqttClient } from 'mqtt';
-import { type FeatureName, OPTIONAL_FEATURES, type OptionalFeature } from '../../src/base/system/packages.ts';
-import { ARGON2ID } from '../../src/formats/hash-formats.ts';
+import { type FeatureName, OPTIONAL_FEATURES, type OptionalFeature } from '../../src/core/base/system/packages.ts';
+import { ARGON2ID } from '../../src/core/credentials/hash-formats.ts';
 
 export interface Installation {
   readonly root: string;

@@ -78,7 +78,7 @@ await send tidegate pub -q 1 -t sensor/a -m 35
 kill $process
 rm -r "$root/tmp/app"
 expect "a process on tidegate/nng" "$(cat "$root/tmp/got")" 35
-[ -s "$root/usr/lib/tidegate/dist/types/library/nng/nng.d.ts" ] || failed "the types are missing"
+[ -s "$root/usr/lib/tidegate/dist/types/tools/library/nng/nng.d.ts" ] || failed "the types are missing"
 expect "console and documentation" "$(status /) $(status /docs/)" "200 200"
 "${as_user[@]}" MAINPID=$gateway sh -c "$(unit ExecReload)" || failed "the unit's reload command"
 await grep -q '"GW-RELOAD' "$root/tmp/log"

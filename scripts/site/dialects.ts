@@ -2,9 +2,9 @@
 // scripts; dialects.js only carries the choice to other blocks and pages.
 
 import type MarkdownIt from 'markdown-it';
-import { errorText } from '../../src/base/errors.ts';
-import { guardOf } from '../../src/config/guards.ts';
-import { commentedToml } from '../../src/config/text/commented-toml.ts';
+import { errorText } from '../../src/core/base/errors.ts';
+import { guardOf } from '../../src/gateway/config/guards.ts';
+import { commentedToml } from '../../src/gateway/config/text/commented-toml.ts';
 
 const BLOCKS = ['', 'bridges.mqtt.NAME', 'proxy.NAME'];
 

@@ -7,7 +7,7 @@ import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { build } from 'esbuild';
 import MiniSearch from 'minisearch';
-import { INDEX_OPTIONS, type Section } from '../../src/console/web/site/words.ts';
+import { INDEX_OPTIONS, type Section } from '../../src/tools/console/site/words.ts';
 import { writeList } from '../build/page-list.ts';
 import { copyShipped, shippedFiles } from '../build/shipped.ts';
 import { CHAPTERS } from './contents.ts';
@@ -16,7 +16,7 @@ import { type Place, pageHtml } from './shell.ts';
 
 const root = path.join(import.meta.dirname, '../..');
 const docs = path.join(root, 'docs');
-const web = path.join(root, 'src/console/web/site');
+const web = path.join(root, 'src/tools/console/site');
 
 /** Every shipped page of docs/ by its name, in the order of the chapters. */
 function places(): Place[] {

@@ -2,12 +2,9 @@
 // listeners, proxies and NNG bridges. It prepares last, so a working socket is closed for a new one only when nothing
 // else can refuse the change. An address that cannot be had refuses a change; a start waits for one that does not exist
 // yet or that only a kept change asks for, and an NNG bridge that did not listen before waits for any.
-import { errorText, GatewayError } from '../base/errors.ts';
-import type { Log } from '../base/log/log.ts';
-import { parseSpUrl } from '../base/net/sp-url.ts';
-import type { NngBridgeConfig } from '../config/bridges.ts';
-import type { Config } from '../config/config.ts';
-import { nngBridges } from '../config/nng-bridges.ts';
+import { errorText, GatewayError } from '../core/base/errors.ts';
+import type { Log } from '../core/base/log/log.ts';
+import { parseSpUrl } from '../core/base/net/sp-url.ts';
 import {
   isAbsent,
   isFixed,
@@ -18,8 +15,11 @@ import {
   Ports,
   portKey,
   portText,
-} from '../transport/ports.ts';
-import { bareHost } from '../transport/tcp.ts';
+} from '../core/transport/ports.ts';
+import { bareHost } from '../core/transport/tcp.ts';
+import type { NngBridgeConfig } from './config/bridges.ts';
+import type { Config } from './config/config.ts';
+import { nngBridges } from './config/nng-bridges.ts';
 import type { Degradation, Part, Prepared, Transition } from './lifecycle.ts';
 import { octal } from './transports.ts';
 
@@ -126,7 +126,7 @@ export class Addresses implements Part {
 /** Binds the address and frees it again. */
 async function tryOut({ kind, address }: Need): Promise<void> {
   if (kind === 'datagram' && 'host' in address) {
-    const { bindUdp } = await import('../transport/udp.ts');
+    const { bindUdp } = await import('../core/transport/udp.ts');
     (await bindUdp(address.host, address.port)).close();
     return;
   }

@@ -1,21 +1,21 @@
 // Warns in advance about bridges that lack permission to publish their incoming messages. Called by `tidegate check`.
 // Checks only the global ACL file and acl.rules, for the users in BRIDGE_USERS. A rule whose topic depends on the
 // message is reported only if all the topics that it can make are denied.
-import { type AclFile, loadAclFile } from '../auth/acl/file.ts';
-import { PLACEHOLDERS } from '../auth/acl/placeholder.ts';
-import { type AclRuleOptions, AclRules, rulesFor } from '../auth/acl/rules.ts';
-import { WRITE } from '../auth/acl/tree.ts';
-import type { Identity } from '../auth/auth.ts';
-import { mapTopic } from '../bridge/mqtt/topic.ts';
-import type { MqttSubscriptionRule, NngBridgeConfig } from '../config/bridges.ts';
-import type { Config } from '../config/config.ts';
-import { frameShape, JSON_FIELD } from '../config/frame-shape.ts';
-import { nngBridges } from '../config/nng-bridges.ts';
-import type { Position, Problem } from '../config/problem.ts';
-import { sharedFilter } from '../mqtt/topic.ts';
-import { samplesOf, shapesOfFilter, shapesOfReply } from '../mqtt/topic-shape.ts';
+import { type AclFile, loadAclFile } from '../core/auth/acl/file.ts';
+import { PLACEHOLDERS } from '../core/auth/acl/placeholder.ts';
+import { type AclRuleOptions, AclRules, rulesFor } from '../core/auth/acl/rules.ts';
+import { WRITE } from '../core/auth/acl/tree.ts';
+import type { Identity } from '../core/auth/auth.ts';
+import { sharedFilter } from '../core/mqtt/topic.ts';
+import { samplesOf, shapesOfFilter, shapesOfReply } from '../core/mqtt/topic-shape.ts';
+import { mapTopic } from '../features/uplinks/topic.ts';
+import type { MqttSubscriptionRule, NngBridgeConfig } from './config/bridges.ts';
+import type { Config } from './config/config.ts';
+import { frameShape, JSON_FIELD } from './config/frame-shape.ts';
+import { nngBridges } from './config/nng-bridges.ts';
+import type { Position, Problem } from './config/problem.ts';
 
-/** The user names under which bridges publish (bridge/nng/bridge.ts, bridge/mqtt/bridge.ts). */
+/** The user names under which bridges publish (bridge/nng/bridge.ts, uplinks/bridge.ts). */
 const BRIDGE_USERS = { nng: 'nngproxy_bridge', mqtt: 'mqtt_bridge' } as const;
 /** Stands for the client id that a bridge draws at its start. */
 const DRAWN_ID = '\u0002';

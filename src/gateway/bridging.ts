@@ -1,17 +1,17 @@
 // The part that runs the bridges: wires up their supervisor, and reports them to $SYS and the log. The addresses they
 // listen on are made sure of by addresses.ts, their certificates by certificates.ts. Nothing is dialled, and no stored
 // queue is touched, before the first commit.
-import { isSoundState } from '../base/bridge-state.ts';
-import { type DropCause, isIntended } from '../base/drops.ts';
-import type { BridgeStatus, BridgeType, ChannelUser } from '../bridge/bridge.ts';
-import { MqttBridges } from '../bridge/mqtt/bridges.ts';
-import type { Taps } from '../bridge/nng/taps.ts';
-import { Supervisor } from '../bridge/supervisor.ts';
-import type { Engine } from '../broker/broker.ts';
-import type { Config, TreeValue } from '../config/config.ts';
-import { same, valueAt } from '../config/keep.ts';
-import { isTree } from '../config/tree.ts';
-import type { SpDriver } from '../sp/sp.ts';
+import { isSoundState } from '../core/base/bridge-state.ts';
+import { type DropCause, isIntended } from '../core/base/drops.ts';
+import type { BridgeStatus, BridgeType, ChannelUser } from '../core/bridge/bridge.ts';
+import type { Taps } from '../core/bridge/nng/taps.ts';
+import { Supervisor } from '../core/bridge/supervisor.ts';
+import type { Engine } from '../core/broker/broker.ts';
+import type { SpDriver } from '../core/sp/sp.ts';
+import { MqttBridges } from '../features/uplinks/bridges.ts';
+import type { Config, TreeValue } from './config/config.ts';
+import { same, valueAt } from './config/keep.ts';
+import { isTree } from './config/tree.ts';
 import type { Common, Degradation, Part, Prepared, Transition } from './lifecycle.ts';
 import { bridgeOptions } from './options.ts';
 import { remoteDialing } from './transports.ts';
@@ -119,7 +119,7 @@ function makeBridges(config: Config, parts: BridgingParts): Supervisor {
 
 /** The C library's driver, loaded on first use; a failure shows in that bridge's state. */
 async function foreignDriver({ clock, turn }: BridgingParts): Promise<SpDriver> {
-  const { nanomsgDriver } = await import('../sp/nanomsg.ts');
+  const { nanomsgDriver } = await import('../core/sp/nanomsg.ts');
   return nanomsgDriver({ clock, turn });
 }
 

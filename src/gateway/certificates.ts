@@ -7,28 +7,28 @@ import { X509Certificate } from 'node:crypto';
 import { statSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { resolve } from 'node:path';
-import type { CertificateView } from '../admin/admin.ts';
-import type { Clock, Timer } from '../base/clock.ts';
-import { errorText } from '../base/errors.ts';
-import { isExpiring, isRevocationList } from '../base/expiry.ts';
-import type { Log } from '../base/log/log.ts';
-import type { MetricSpec, Metrics } from '../base/metrics.ts';
-import { isPemText } from '../base/net/pem.ts';
-import { type ClientTls, clientContext, readAuthorities } from '../base/net/tls-files.ts';
-import { stampOf, tlsFiles } from '../base/net/tls-source.ts';
-import { PEM_CERTIFICATE, weakBits } from '../base/net/weak-keys.ts';
-import { readRegularFile } from '../base/system/regular-file.ts';
-import { systemErrorText } from '../base/system/system-error.ts';
-import { PHRASES, phrase } from '../base/text/phrases.ts';
-import { decodeText } from '../base/text/user-text.ts';
-import type { Config, Tree, TreeValue } from '../config/config.ts';
-import type { TlsNameConfig } from '../config/listeners.ts';
-import { namedFiles } from '../config/named-files.ts';
-import { nngBridges } from '../config/nng-bridges.ts';
-import { certificateFacts } from '../transport/tls/examine.ts';
-import type { TlsPeers } from '../transport/tls/peers.ts';
-import { listPeriod, type UnlistedAuthorities, unlistedAuthorities } from '../transport/tls/revocations.ts';
-import type { TlsServerOptions } from '../transport/transport.ts';
+import type { Clock, Timer } from '../core/base/clock.ts';
+import { errorText } from '../core/base/errors.ts';
+import { isExpiring, isRevocationList } from '../core/base/expiry.ts';
+import type { Log } from '../core/base/log/log.ts';
+import type { MetricSpec, Metrics } from '../core/base/metrics.ts';
+import { isPemText } from '../core/base/net/pem.ts';
+import { type ClientTls, clientContext, readAuthorities } from '../core/base/net/tls-files.ts';
+import { stampOf, tlsFiles } from '../core/base/net/tls-source.ts';
+import { PEM_CERTIFICATE, weakBits } from '../core/base/net/weak-keys.ts';
+import { readRegularFile } from '../core/base/system/regular-file.ts';
+import { systemErrorText } from '../core/base/system/system-error.ts';
+import { PHRASES, phrase } from '../core/base/text/phrases.ts';
+import { decodeText } from '../core/base/text/user-text.ts';
+import { certificateFacts } from '../core/transport/tls/examine.ts';
+import type { TlsPeers } from '../core/transport/tls/peers.ts';
+import { listPeriod, type UnlistedAuthorities, unlistedAuthorities } from '../core/transport/tls/revocations.ts';
+import type { TlsServerOptions } from '../core/transport/transport.ts';
+import type { CertificateView } from '../tools/admin/admin.ts';
+import type { Config, Tree, TreeValue } from './config/config.ts';
+import type { TlsNameConfig } from './config/listeners.ts';
+import { namedFiles } from './config/named-files.ts';
+import { nngBridges } from './config/nng-bridges.ts';
 import type { Degradation, Part, Prepared, Transition } from './lifecycle.ts';
 import { namesOf } from './transports.ts';
 
@@ -172,7 +172,7 @@ function usesOf(
   const server = (owner: string, tls: TlsServerOptions | null, names: readonly TlsNameConfig[], retries = false) => {
     if (tls === null) return;
     const check = async (): Promise<void> => {
-      const { TlsDoor } = await import('../transport/tls/tls.ts');
+      const { TlsDoor } = await import('../core/transport/tls/tls.ts');
       new TlsDoor(tls, namesOf(tls, names), 0, () => {});
     };
     uses.push({ owner, settings: { tls, names }, check, retries, server: tls });
@@ -187,7 +187,7 @@ function usesOf(
   for (const { name, enable, tls, tlsNames } of proxy) if (enable) server(`proxy.${name}`, tls, tlsNames);
   if (http?.tls) {
     const { tls } = http;
-    const check = async (): Promise<void> => void (await import('../transport/tls/https.ts')).httpsContext(tls);
+    const check = async (): Promise<void> => void (await import('../core/transport/tls/https.ts')).httpsContext(tls);
     uses.push({ owner: 'http_server', settings: tls, check, retries: false, server: tls });
   }
   for (const { type, name, enable, tlsServer, tlsClient } of nngBridges(bridges.nng)) {
@@ -301,7 +301,7 @@ export class CertificatesPart implements Part {
 
   private async revoked(checked: ReadonlyMap<string, Checked>): Promise<Socket[]> {
     if (this.peers.isEmpty) return [];
-    const { peerJudge } = await import('../transport/tls/tls.ts');
+    const { peerJudge } = await import('../core/transport/tls/tls.ts');
     const servers = [...checked.values()].flatMap(({ use }) => use.server ?? []);
     const judges = servers.map((tls) => {
       try {

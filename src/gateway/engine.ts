@@ -1,17 +1,17 @@
 // The part that runs the broker engine and its journal, with their limits, policies and quotas. Engine-specific code is
 // loaded on demand. Until the first commit nothing in the store comes due, so a start that fails leaves it as it was.
-import type { AccessControl } from '../auth/chain.ts';
-import { processCpuMs } from '../base/clock.ts';
-import { GatewayError } from '../base/errors.ts';
-import { version } from '../base/version.ts';
-import type { EngineOptions } from '../broker/base.ts';
-import type { Engine, RevokedTest } from '../broker/broker.ts';
-import { NativeBroker } from '../broker/native/engine.ts';
-import type { Policies, Quotas } from '../broker/policy/policy.ts';
-import type { Config } from '../config/config.ts';
-import { memoryJournal } from '../store/memory.ts';
-import type { Journal } from '../store/store.ts';
-import type { ProgramHooks } from './features/plugins/hooks.ts';
+import type { AccessControl } from '../core/auth/chain.ts';
+import { processCpuMs } from '../core/base/clock.ts';
+import { GatewayError } from '../core/base/errors.ts';
+import { version } from '../core/base/version.ts';
+import type { EngineOptions } from '../core/broker/base.ts';
+import type { Engine, RevokedTest } from '../core/broker/broker.ts';
+import { NativeBroker } from '../core/broker/native/engine.ts';
+import type { Policies, Quotas } from '../core/broker/policy/policy.ts';
+import { memoryJournal } from '../core/store/memory.ts';
+import type { Journal } from '../core/store/store.ts';
+import type { ProgramHooks } from '../features/plugins/hooks.ts';
+import type { Config } from './config/config.ts';
 import { type Common, type Effects, type Part, type Prepared, started, type Transition, touches } from './lifecycle.ts';
 import { coalesceMs, presets, sessionLimits } from './options.ts';
 import { buildPolicies, buildQuotas } from './policies.ts';
@@ -134,7 +134,7 @@ async function startEngine(
   let broker: Engine;
   if (config.broker.engine === 'aedes') {
     if (hooks?.alterFor) throw new GatewayError('CFG-INVALID', 'hooks: deliver needs broker.engine = "native"');
-    const { AedesBroker } = await import('../broker/aedes/engine.ts');
+    const { AedesBroker } = await import('../features/aedes/engine.ts');
     broker = new AedesBroker({ ...common, journal: memoryJournal(), redis: config.broker.redis });
   } else {
     const resumeTime = (steadyMs: number): void => clock.resume(steadyMs);
@@ -152,6 +152,6 @@ async function journalOf(config: Config, { clock, log, metrics, cluster }: Engin
   if (cluster !== undefined) return cluster.journal({ ...config.persistence, clock, log, metrics });
   if (config.persistence.url !== '')
     throw new GatewayError('CFG-INVALID', 'persistence.url needs `tidegate start`; an embedded gateway has no standby');
-  const { sqliteJournal } = await import('../store/sqlite/sqlite.ts');
+  const { sqliteJournal } = await import('../core/store/sqlite/sqlite.ts');
   return sqliteJournal({ ...config.persistence, small: config.broker.profile === 'small', clock, log, metrics });
 }

@@ -2,45 +2,46 @@
 // list, and lifecycle.ts, which starts, changes and stops the parts.
 // The files here wire up the core. optional/ wires up what is loaded only when configured, manage/ serves REST, the
 // console and the commands, and features/ has what builds on a whole gateway, such as sites and the standby.
-import { Happenings } from '../addons/archive/happenings.ts';
-import type { Caution, ChangeResult } from '../admin/admin.ts';
-import type { AccessControl } from '../auth/chain.ts';
-import { BlockPool } from '../base/bytes/writer.ts';
-import { type Clock, ResumedClock } from '../base/clock.ts';
-import { GatewayError } from '../base/errors.ts';
-import { Coalescer, type PausableLoop } from '../base/flow/coalescer.ts';
-import { Ledger } from '../base/flow/ledger.ts';
-import { Turn } from '../base/flow/turn.ts';
-import { budgetLog, type Log } from '../base/log/log.ts';
-import { REPEATED, STRANGERS } from '../base/log/messages.ts';
-import { RepeatedWarnings } from '../base/log/repeats.ts';
-import { Metrics } from '../base/metrics.ts';
-import type { Service } from '../base/service.ts';
-import { version } from '../base/version.ts';
-import type { Supervisor } from '../bridge/supervisor.ts';
-import type { Engine } from '../broker/broker.ts';
-import type { Config, Loaded, LogConfig } from '../config/config.ts';
-import { nativeDriver } from '../sp/native.ts';
-import type { SpDriver } from '../sp/sp.ts';
-import { MemoryNetwork } from '../transport/memory.ts';
-import { TlsPeers } from '../transport/tls/peers.ts';
-import type { Bound, Connection } from '../transport/transport.ts';
+
+import type { AccessControl } from '../core/auth/chain.ts';
+import { BlockPool } from '../core/base/bytes/writer.ts';
+import { type Clock, ResumedClock } from '../core/base/clock.ts';
+import { GatewayError } from '../core/base/errors.ts';
+import { Coalescer, type PausableLoop } from '../core/base/flow/coalescer.ts';
+import { Ledger } from '../core/base/flow/ledger.ts';
+import { Turn } from '../core/base/flow/turn.ts';
+import { budgetLog, type Log } from '../core/base/log/log.ts';
+import { REPEATED, STRANGERS } from '../core/base/log/messages.ts';
+import { RepeatedWarnings } from '../core/base/log/repeats.ts';
+import { Metrics } from '../core/base/metrics.ts';
+import type { Service } from '../core/base/service.ts';
+import { version } from '../core/base/version.ts';
+import type { Supervisor } from '../core/bridge/supervisor.ts';
+import type { Engine } from '../core/broker/broker.ts';
+import { nativeDriver } from '../core/sp/native.ts';
+import type { SpDriver } from '../core/sp/sp.ts';
+import { MemoryNetwork } from '../core/transport/memory.ts';
+import { TlsPeers } from '../core/transport/tls/peers.ts';
+import type { Bound, Connection } from '../core/transport/transport.ts';
+import type { AccountsService } from '../features/accounts/part/part.ts';
+import type { ChangesParts } from '../features/changes/trials.ts';
+import { Extensions } from '../features/plugins/extensions.ts';
+import type { GatewayHooks } from '../features/plugins/hooks.ts';
+import { Happenings } from '../features/recording/happenings.ts';
+import type { RulesControl } from '../features/rules/part/part.ts';
+import type { ClusterRole, MovingState } from '../features/standby/part/role.ts';
+import type { Caution, ChangeResult } from '../tools/admin/admin.ts';
 import { Addresses } from './addresses.ts';
 import { namesByType } from './bridging.ts';
-import type { ChangesParts } from './features/changes/trials.ts';
-import type { ClusterRole, MovingState } from './features/cluster/role.ts';
-import { Extensions } from './features/plugins/extensions.ts';
-import type { GatewayHooks } from './features/plugins/hooks.ts';
+import type { Config, Loaded, LogConfig } from './config/config.ts';
+import type { LoadKept } from './edits/kept.ts';
 import { type Common, type Degradation, faultOf, Lifecycle, type Part, started } from './lifecycle.ts';
-import type { LoadKept } from './manage/kept.ts';
-import { LogTail } from './manage/log-tail.ts';
-import type { AccountsService } from './optional/accounts.ts';
-import type { RulesControl } from './optional/rules.ts';
 import { sessionLimits } from './options.ts';
 import { PartList } from './parts.ts';
 import type { ProgramTransports } from './program-transport.ts';
 import { RunningConfig } from './running.ts';
 import { spTransports } from './transports.ts';
+import { LogTail } from './web/log-tail.ts';
 
 /** For an embedding program's connections; same as the listener default. */
 const CONNECT_TIMEOUT_MS = 10_000;
@@ -63,7 +64,7 @@ export interface GatewayParts extends Pick<ChangesParts, 'fallback' | 'host'> {
   readonly controlFolder?: string | null;
   /** For broker.coalesce; absent in an embedding program, whose event loop is never paused. */
   readonly loop?: PausableLoop;
-  /** Set by features/cluster/member.ts. */
+  /** Set by standby/part/member.ts. */
   readonly cluster?: ClusterRole;
 }
 

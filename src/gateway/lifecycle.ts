@@ -6,16 +6,16 @@
 //  - Parts stop in reverse order, each within what is left of the deadline. A stopped part starts again with the next
 //    change.
 
-import type { BlockPool } from '../base/bytes/writer.ts';
-import { type ResumedClock, within } from '../base/clock.ts';
-import { errorText, GatewayError } from '../base/errors.ts';
-import type { Ledger } from '../base/flow/ledger.ts';
-import type { Turn } from '../base/flow/turn.ts';
-import type { Log } from '../base/log/log.ts';
-import type { Metrics } from '../base/metrics.ts';
-import type { Config, Loaded } from '../config/config.ts';
-import { type Change, diffConfig } from '../config/reload.ts';
-import type { ClusterRole } from './features/cluster/role.ts';
+import type { BlockPool } from '../core/base/bytes/writer.ts';
+import { type ResumedClock, within } from '../core/base/clock.ts';
+import { errorText, GatewayError } from '../core/base/errors.ts';
+import type { Ledger } from '../core/base/flow/ledger.ts';
+import type { Turn } from '../core/base/flow/turn.ts';
+import type { Log } from '../core/base/log/log.ts';
+import type { Metrics } from '../core/base/metrics.ts';
+import type { ClusterRole } from '../features/standby/part/role.ts';
+import type { Config, Loaded } from './config/config.ts';
+import { type Change, diffConfig } from './config/reload.ts';
 
 /** What every part may use. */
 export interface Common {

@@ -1,14 +1,14 @@
 // The part that runs the MQTT listeners and counts their rejections. Their addresses are made sure of by addresses.ts,
 // their certificates by certificates.ts. Connections belong to the broker; closing a listener does not affect them.
 
-import type { AccessControl } from '../auth/chain.ts';
-import { logRefusal } from '../base/log/refusals.ts';
-import { isLoopback } from '../base/net/networks.ts';
-import type { Broker, ListenerContext } from '../broker/broker.ts';
-import type { ListenerConfig } from '../config/listeners.ts';
-import type { TlsPeers } from '../transport/tls/peers.ts';
-import type { Accept, Bound, Listener, Occupancy, Reject } from '../transport/transport.ts';
+import type { AccessControl } from '../core/auth/chain.ts';
+import { logRefusal } from '../core/base/log/refusals.ts';
+import { isLoopback } from '../core/base/net/networks.ts';
+import type { Broker, ListenerContext } from '../core/broker/broker.ts';
+import type { TlsPeers } from '../core/transport/tls/peers.ts';
+import type { Accept, Bound, Listener, Occupancy, Reject } from '../core/transport/transport.ts';
 import type { Addresses } from './addresses.ts';
+import type { ListenerConfig } from './config/listeners.ts';
 import type { Common, Part, Prepared, Transition } from './lifecycle.ts';
 import { mqttListener } from './transports.ts';
 

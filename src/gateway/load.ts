@@ -2,8 +2,8 @@
 // process uses little. So this watches how long the event loop is busy, and whether connections or logins have to wait.
 // Being slow is no fault, so it neither degrades the gateway nor fails a trial.
 import { performance } from 'node:perf_hooks';
-import { processCpuMs, type Timer } from '../base/clock.ts';
-import type { Turn } from '../base/flow/turn.ts';
+import { processCpuMs, type Timer } from '../core/base/clock.ts';
+import type { Turn } from '../core/base/flow/turn.ts';
 import type { Common, Part, Prepared } from './lifecycle.ts';
 
 const LOOK_MS = 2500;

@@ -3,46 +3,46 @@
 // be made later than the others.
 
 import type { Socket } from 'node:net';
-import type { Happenings } from '../addons/archive/happenings.ts';
-import type { ControlSocket } from '../admin/http/control-socket.ts';
-import type { AccessControl } from '../auth/chain.ts';
-import { errorText } from '../base/errors.ts';
-import { NNG_KIND } from '../base/receivers.ts';
-import { watchMissing } from '../base/system/packages.ts';
-import { markOf } from '../base/system/run-folder.ts';
-import { Taps } from '../bridge/nng/taps.ts';
-import type { Engine } from '../broker/broker.ts';
-import type { Config, Loaded, LogConfig } from '../config/config.ts';
-import type { SpDriver } from '../sp/sp.ts';
-import type { TlsPeers } from '../transport/tls/peers.ts';
+import type { AccessControl } from '../core/auth/chain.ts';
+import { errorText } from '../core/base/errors.ts';
+import { NNG_KIND } from '../core/base/receivers.ts';
+import { watchMissing } from '../core/base/system/packages.ts';
+import { markOf } from '../core/base/system/run-folder.ts';
+import { Taps } from '../core/bridge/nng/taps.ts';
+import type { Engine } from '../core/broker/broker.ts';
+import type { SpDriver } from '../core/sp/sp.ts';
+import type { TlsPeers } from '../core/transport/tls/peers.ts';
+import { AccountsPart } from '../features/accounts/part/part.ts';
+import { CutsPart } from '../features/dry-runs/part.ts';
+import type { Extensions } from '../features/plugins/extensions.ts';
+import type { ProgramHooks } from '../features/plugins/hooks.ts';
+import { ProxiesPart } from '../features/proxy/part/part.ts';
+import type { Happenings } from '../features/recording/happenings.ts';
+import { HistoryPart } from '../features/recording/part/part.ts';
+import { RulesControl } from '../features/rules/part/part.ts';
+import { SitesPart } from '../features/sites/part/part.ts';
+import { SparkplugPart } from '../features/sparkplug/part.ts';
+import { TablesPart } from '../features/tables/part.ts';
+import { TracingPart } from '../features/tracing/part.ts';
+import { WebhookPart } from '../features/webhook/part.ts';
+import type { ControlSocket } from '../tools/admin/http/control-socket.ts';
 import { AccessPart, sessionsPart } from './access.ts';
 import type { Addresses } from './addresses.ts';
 import { BridgesPart, bridgeValues } from './bridging.ts';
 import { CertificatesPart } from './certificates.ts';
+import type { Config, Loaded, LogConfig } from './config/config.ts';
 import { EnginePart } from './engine.ts';
-import { CutsPart } from './features/cuts/part.ts';
-import type { Extensions } from './features/plugins/extensions.ts';
-import type { ProgramHooks } from './features/plugins/hooks.ts';
-import { SitesPart } from './features/sites/part.ts';
-import { StallsPart } from './features/stalls/part.ts';
 import { type Common, type Degradation, faultOf, type Part, started } from './lifecycle.ts';
 import { Listeners } from './listeners.ts';
 import { LoadPart, loopTimes } from './load.ts';
-import { BridgesControl } from './manage/bridges.ts';
-import type { Web } from './manage/console.ts';
-import type { LogTail } from './manage/log-tail.ts';
-import { AccountsPart } from './optional/accounts.ts';
-import { HistoryPart } from './optional/history.ts';
-import { ProxiesPart } from './optional/proxies.ts';
-import { RulesControl } from './optional/rules.ts';
-import { SparkplugPart } from './optional/sparkplug.ts';
-import { TablesPart } from './optional/tables.ts';
-import { TracingPart } from './optional/tracing.ts';
-import { WebhookPart } from './optional/webhook.ts';
 import { QueuesPart } from './queues.ts';
 import { refusingSessionsPart } from './refusing-sessions.ts';
 import type { RunningConfig } from './running.ts';
+import { StallsPart } from './stalls/part.ts';
 import { checkDescriptors } from './transports.ts';
+import { BridgesControl } from './web/bridges.ts';
+import type { Web } from './web/console.ts';
+import type { LogTail } from './web/log-tail.ts';
 
 /** The share of the time that a stop has left after the open jobs. Bridges go on sending meanwhile. */
 const CLIENTS_SHARE = 0.6;
@@ -263,7 +263,7 @@ export class PartList {
     ];
   }
 
-  /** Stands for manage/console.ts, which is loaded only for a server that is configured at the start, or for a site. */
+  /** Stands for web/console.ts, which is loaded only for a server that is configured at the start, or for a site. */
   private webPart(): Part {
     return {
       name: 'http_server',
@@ -296,7 +296,7 @@ export class PartList {
     };
     const open = async ({ config, files }: Loaded): Promise<void> => {
       if (controlFolder === null || config.httpServer !== null) return;
-      const { ControlSocket } = await import('../admin/http/control-socket.ts');
+      const { ControlSocket } = await import('../tools/admin/http/control-socket.ts');
       control = new ControlSocket(controlFolder, markOf(files[0]));
       await control.start((socket) => void serve(socket)).catch(fail);
     };
@@ -315,7 +315,7 @@ export class PartList {
   }
 
   private async makeWeb(config: Config): Promise<Web> {
-    const { Web } = await import('./manage/console.ts');
+    const { Web } = await import('./web/console.ts');
     const { common, current, addresses, tail, ready, faults, controlFolder } = this.around;
     return new Web(config, {
       ...common,

@@ -1,16 +1,16 @@
 // Builds the topic, payload and quota policies (policy/) from the configuration. Reads and compiles the schemas of
 // validation.<name>. Called by engine.ts before a change commits, and by cli/check.ts.
 // Returns null if none are configured, so that no policy/ code runs.
-import type { Absentees } from '../auth/auth.ts';
-import { errorText } from '../base/errors.ts';
-import { Metrics } from '../base/metrics.ts';
-import { readRegularFile } from '../base/system/regular-file.ts';
-import { parseJsonText } from '../base/text/json-error.ts';
-import { decodeFile } from '../base/text/user-text.ts';
-import type { SchemaCheck } from '../broker/policy/payload.ts';
-import type { Policies, Quotas } from '../broker/policy/policy.ts';
-import type { Config, Problem, ValidationConfig } from '../config/config.ts';
-import { ConfigError } from '../config/problem.ts';
+import type { Absentees } from '../core/auth/auth.ts';
+import { errorText } from '../core/base/errors.ts';
+import { Metrics } from '../core/base/metrics.ts';
+import { readRegularFile } from '../core/base/system/regular-file.ts';
+import { parseJsonText } from '../core/base/text/json-error.ts';
+import { decodeFile } from '../core/base/text/user-text.ts';
+import type { SchemaCheck } from '../core/broker/policy/payload.ts';
+import type { Policies, Quotas } from '../core/broker/policy/policy.ts';
+import type { Config, Problem, ValidationConfig } from './config/config.ts';
+import { ConfigError } from './config/problem.ts';
 
 /** Throws ConfigError listing all schema problems in a configuration. */
 export async function checkPolicies(config: Config): Promise<void> {
@@ -32,7 +32,7 @@ export async function buildPolicies(
   const named =
     topics.rewrite.length + topics.autoSubscribe.length + topics.unpack.length > 0 || topics.exclusiveSubscriptions;
   if (!mounted && !named && !topics.delayed.enable && validation.length === 0) return null;
-  const { TopicPolicies } = await import('../broker/policy/topics.ts');
+  const { TopicPolicies } = await import('../core/broker/policy/topics.ts');
   const { enable, maxDelaySeconds, maxMessages, maxBytes, maxShare } = topics.delayed;
   return new TopicPolicies(
     {
@@ -53,12 +53,12 @@ export async function buildPolicies(
 /** Returns null if no quotas are configured. */
 export async function buildQuotas({ quotas }: Config, metrics: Metrics): Promise<Quotas | null> {
   if (quotas.length === 0) return null;
-  const { QuotaSet } = await import('../broker/policy/quota.ts');
+  const { QuotaSet } = await import('../core/broker/policy/quota.ts');
   return new QuotaSet(quotas, metrics);
 }
 
 async function payloadRules(validation: readonly ValidationConfig[], metrics: Metrics) {
-  const { PayloadRules } = await import('../broker/policy/payload.ts');
+  const { PayloadRules } = await import('../core/broker/policy/payload.ts');
   const problems: Problem[] = [];
   const options = [];
   for (const rule of validation) {
@@ -76,7 +76,7 @@ async function payloadRules(validation: readonly ValidationConfig[], metrics: Me
 async function schemaOf(rule: ValidationConfig): Promise<SchemaCheck | string | null> {
   const { schema, schemaFile } = rule;
   if (schema === null && schemaFile === null) return null;
-  const { compileSchema, MAX_SCHEMA_BYTES } = await import('../broker/policy/json-schema.ts');
+  const { compileSchema, MAX_SCHEMA_BYTES } = await import('../core/broker/policy/json-schema.ts');
   if (schemaFile === null) return compileSchema(schema ?? '');
   try {
     const text = decodeFile(readRegularFile(schemaFile, MAX_SCHEMA_BYTES), 'json');

@@ -1,9 +1,9 @@
 // Custom SP transports: program://name runs over streams from the embedding program. Used by transports.ts for NNG
 // bridges. Framing is the same as over TCP, so any ordered byte stream works.
 import type { Duplex } from 'node:stream';
-import { GatewayError } from '../base/errors.ts';
-import { DuplexConnection } from '../transport/duplex.ts';
-import type { Bound, Connection, Listener, ListenerOptions } from '../transport/transport.ts';
+import { GatewayError } from '../core/base/errors.ts';
+import { DuplexConnection } from '../core/transport/duplex.ts';
+import type { Bound, Connection, Listener, ListenerOptions } from '../core/transport/transport.ts';
 
 export interface ProgramTransport {
   /** Opens a stream to the peer; called again whenever the last one ends. If absent, bridges cannot dial. */

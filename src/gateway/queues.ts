@@ -1,18 +1,18 @@
 // The part that watches and operates the queues: their metrics, what is logged and reported of full and unclaimed ones,
 // and purge, retry and hand-over for REST. It comes after the bridges and the add-ons, which open their queues.
 
-import type { QueueControl, QueueMove, QueueView } from '../admin/admin.ts';
-import { type Timer, within } from '../base/clock.ts';
-import type { MetricSpec } from '../base/metrics.ts';
-import { addonReceivers, RECEIVER_SECTIONS, receiverBlockOf } from '../base/receivers.ts';
-import { brief } from '../base/text/brief.ts';
-import { PHRASES, phrase } from '../base/text/phrases.ts';
-import { jobIdIn } from '../bridge/mqtt/stamps.ts';
-import type { Engine } from '../broker/broker.ts';
-import { ENDED } from '../broker/delivery/leftovers.ts';
-import type { Config } from '../config/config.ts';
-import { Forecaster, oldestAgeMs } from '../queue/forecast.ts';
-import type { Entry, Queue, QueueBound } from '../queue/queue.ts';
+import { type Timer, within } from '../core/base/clock.ts';
+import type { MetricSpec } from '../core/base/metrics.ts';
+import { addonReceivers, RECEIVER_SECTIONS, receiverBlockOf } from '../core/base/receivers.ts';
+import { brief } from '../core/base/text/brief.ts';
+import { PHRASES, phrase } from '../core/base/text/phrases.ts';
+import { jobIdIn } from '../core/bridge/stamps.ts';
+import type { Engine } from '../core/broker/broker.ts';
+import { ENDED } from '../core/broker/delivery/leftovers.ts';
+import { Forecaster, oldestAgeMs } from '../core/queue/forecast.ts';
+import type { Entry, Queue, QueueBound } from '../core/queue/queue.ts';
+import type { QueueControl, QueueMove, QueueView } from '../tools/admin/admin.ts';
+import type { Config } from './config/config.ts';
 import type { Common, Degradation, Part, Prepared, Transition } from './lifecycle.ts';
 import { bridgeOptions } from './options.ts';
 

@@ -1,9 +1,9 @@
 // The part that names, in the status, the sessions for whose sake publishers are refused. It only reads their queues.
-import type { Clock } from '../base/clock.ts';
-import { brief } from '../base/text/brief.ts';
-import { phrase } from '../base/text/phrases.ts';
-import type { Engine } from '../broker/broker.ts';
-import type { Queue } from '../queue/queue.ts';
+import type { Clock } from '../core/base/clock.ts';
+import { brief } from '../core/base/text/brief.ts';
+import { phrase } from '../core/base/text/phrases.ts';
+import type { Engine } from '../core/broker/broker.ts';
+import type { Queue } from '../core/queue/queue.ts';
 import { type Degradation, faultOf, type Part } from './lifecycle.ts';
 
 /** Sessions may be many, and anybody may ask for the status. */

@@ -5,21 +5,23 @@
 
 import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
-import type { Caution, ChangeResult, ConfigControl, Json, JsonObject, UnsettledKeys } from '../admin/admin.ts';
-import type { TrialStatus } from '../admin/sites/report.ts';
-import type { Timer } from '../base/clock.ts';
-import type { Cell } from '../base/metrics.ts';
-import { Mutex } from '../base/mutex.ts';
-import { PHRASES } from '../base/text/phrases.ts';
-import type { Config, Loaded } from '../config/config.ts';
-import { same, valueAt } from '../config/keep.ts';
-import { unsetCommand } from '../config/locks.ts';
-import { outlivedWarnings } from '../config/overridden.ts';
-import { ConfigError, formatProblem, KEPT_NAME, type Problem, problemText } from '../config/problem.ts';
-import { type Change, changedKeys, diffConfig } from '../config/reload.ts';
-import type { BlockNode } from '../config/text/node.ts';
-import type { ConfigChanges } from './features/changes/changes.ts';
-import type { ApplyOptions, ChangesParts } from './features/changes/trials.ts';
+import type { Timer } from '../core/base/clock.ts';
+import type { Cell } from '../core/base/metrics.ts';
+import { Mutex } from '../core/base/mutex.ts';
+import { PHRASES } from '../core/base/text/phrases.ts';
+import type { ConfigChanges } from '../features/changes/changes.ts';
+import type { ApplyOptions, ChangesParts } from '../features/changes/trials.ts';
+import type { TrialStatus } from '../features/sites/report.ts';
+import type { Caution, ChangeResult, ConfigControl, Json, JsonObject, UnsettledKeys } from '../tools/admin/admin.ts';
+import type { Config, Loaded } from './config/config.ts';
+import { same, valueAt } from './config/keep.ts';
+import { unsetCommand } from './config/locks.ts';
+import { outlivedWarnings } from './config/overridden.ts';
+import { ConfigError, formatProblem, KEPT_NAME, type Problem, problemText } from './config/problem.ts';
+import { type Change, changedKeys, diffConfig } from './config/reload.ts';
+import type { BlockNode } from './config/text/node.ts';
+import { type Editor, type EditRequester, edited, overridesOf, type Revision } from './edits/edits.ts';
+import { invalid, keptPath, NotKept, reasonOf, savedPath, unavailable } from './edits/kept.ts';
 import {
   type ChangeOptions,
   CommitError,
@@ -28,8 +30,6 @@ import {
   type Effects,
   type Lifecycle,
 } from './lifecycle.ts';
-import { type Editor, type EditRequester, edited, overridesOf, type Revision } from './manage/edits.ts';
-import { invalid, keptPath, NotKept, reasonOf, savedPath, unavailable } from './manage/kept.ts';
 
 export interface RunningConfigParts extends ChangesParts {
   readonly lifecycle: () => Lifecycle;
@@ -309,7 +309,7 @@ export class RunningConfig implements Editor {
   }
 
   private async loadChanges(): Promise<ConfigChanges> {
-    const { ConfigChanges } = await import('./features/changes/changes.ts');
+    const { ConfigChanges } = await import('../features/changes/changes.ts');
     this.changes ??= new ConfigChanges(this, this.parts);
     return this.changes;
   }

@@ -9,10 +9,10 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { performance } from 'node:perf_hooks';
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
-import { Backoff } from '../base/backoff.ts';
-import { LARGE_MESSAGES } from '../base/bytes/partial-message.ts';
-import { type Clock, processCpuMs, type Timer } from '../base/clock.ts';
-import { optionalLibc } from '../base/system/libc.ts';
+import { Backoff } from '../core/base/backoff.ts';
+import { LARGE_MESSAGES } from '../core/base/bytes/partial-message.ts';
+import { type Clock, processCpuMs, type Timer } from '../core/base/clock.ts';
+import { optionalLibc } from '../core/base/system/libc.ts';
 
 const LOOK_MS = 5000;
 /** CPU thresholds, as fractions of one core: light load and idle. */

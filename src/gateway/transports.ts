@@ -1,25 +1,25 @@
 // Adapts the transports for the listeners, sp/, bridge/ and proxy/. TLS and WebSocket are loaded on first use. The main
 // entry point into the files of transport/.
-import { GatewayError } from '../base/errors.ts';
-import type { MqttParts } from '../bridge/mqtt/options.ts';
-import type { ListenerConfig, TlsNameConfig } from '../config/listeners.ts';
-import { hasClientId, mayBeConnect, onlyConnects } from '../mqtt/codec/hint.ts';
-import { lookupHost } from '../outbound/lookup.ts';
-import type { ListenAt, ProxyTransports } from '../proxy/proxy.ts';
-import type { ListenTarget, ProgramTarget, Transports } from '../sp/transports.ts';
-import { parseHostPort } from '../transport/address.ts';
-import { ACCEPT_RESERVE, Descriptors, DIAL_RESERVE } from '../transport/descriptors.ts';
-import { type DialOptions, dial } from '../transport/dial.ts';
-import { listenMemory, type MemoryNetwork } from '../transport/memory.ts';
-import { encodeProxyHeader } from '../transport/proxy-line.ts';
-import { withPushback } from '../transport/pushback.ts';
-import { LargeBuffers } from '../transport/read-buffers.ts';
-import { listenTcp } from '../transport/tcp.ts';
-import type { listenTls } from '../transport/tls/tls.ts';
-import type { Bound, Listener, ListenerOptions, TlsServerOptions } from '../transport/transport.ts';
-import { listenUnix } from '../transport/unix.ts';
-import type { listenWs } from '../transport/ws/listener.ts';
-import { watchedFiles } from './optional/watched-files.ts';
+import { GatewayError } from '../core/base/errors.ts';
+import { hasClientId, mayBeConnect, onlyConnects } from '../core/mqtt/codec/hint.ts';
+import { lookupHost } from '../core/outbound/lookup.ts';
+import type { ListenTarget, ProgramTarget, Transports } from '../core/sp/transports.ts';
+import { parseHostPort } from '../core/transport/address.ts';
+import { ACCEPT_RESERVE, Descriptors, DIAL_RESERVE } from '../core/transport/descriptors.ts';
+import { type DialOptions, dial } from '../core/transport/dial.ts';
+import { listenMemory, type MemoryNetwork } from '../core/transport/memory.ts';
+import { encodeProxyHeader } from '../core/transport/proxy-line.ts';
+import { withPushback } from '../core/transport/pushback.ts';
+import { LargeBuffers } from '../core/transport/read-buffers.ts';
+import { listenTcp } from '../core/transport/tcp.ts';
+import type { listenTls } from '../core/transport/tls/tls.ts';
+import type { Bound, Listener, ListenerOptions, TlsServerOptions } from '../core/transport/transport.ts';
+import { listenUnix } from '../core/transport/unix.ts';
+import type { listenWs } from '../core/transport/ws/listener.ts';
+import { watchedFiles } from '../features/proxy/part/watched-files.ts';
+import type { ListenAt, ProxyTransports } from '../features/proxy/proxy.ts';
+import type { MqttParts } from '../features/uplinks/options.ts';
+import type { ListenerConfig, TlsNameConfig } from './config/listeners.ts';
 import { dialProgram, ProgramListener, type ProgramTransports } from './program-transport.ts';
 
 /** A listener whose code is loaded when it starts. */
@@ -42,13 +42,13 @@ class LazyListener implements Listener {
 }
 
 function lazyTls(options: Parameters<typeof listenTls>[0]): Listener {
-  return new LazyListener(async () => (await import('../transport/tls/tls.ts')).listenTls(options));
+  return new LazyListener(async () => (await import('../core/transport/tls/tls.ts')).listenTls(options));
 }
 
 /** For MQTT, unless `subprotocols` are given. */
 function lazyWs(options: Omit<Parameters<typeof listenWs>[0], 'subprotocols'>, subprotocols?: string[]): Listener {
   return new LazyListener(async () => {
-    const { listenWs, MQTT_SUBPROTOCOLS } = await import('../transport/ws/listener.ts');
+    const { listenWs, MQTT_SUBPROTOCOLS } = await import('../core/transport/ws/listener.ts');
     return listenWs({ ...options, subprotocols: subprotocols ?? MQTT_SUBPROTOCOLS });
   });
 }
@@ -155,13 +155,14 @@ export function proxyTransports(): ProxyTransports {
       return dial(target, { ...options, contexts });
     },
     resolve: (host) => lookupHost(host),
-    bindDatagrams: async (host, port) => (await import('../transport/udp.ts')).bindUdp(host, port),
+    bindDatagrams: async (host, port) => (await import('../core/transport/udp.ts')).bindUdp(host, port),
     connectDatagrams: async (address, port) => {
       mayOpen();
-      return (await import('../transport/udp.ts')).connectUdp(address, port);
+      return (await import('../core/transport/udp.ts')).connectUdp(address, port);
     },
-    query: async (name, type, options) => (await import('../transport/dns-query.ts')).queryDns(name, type, options),
-    get: async (url, options) => (await import('../outbound/http.ts')).httpGet(url, options),
+    query: async (name, type, options) =>
+      (await import('../core/transport/dns-query.ts')).queryDns(name, type, options),
+    get: async (url, options) => (await import('../core/outbound/http.ts')).httpGet(url, options),
     files: watchedFiles,
     pushBack: withPushback,
     proxyHeader: (version, client) =>

@@ -1,5 +1,5 @@
 // `make bench-backlog`: what one message costs a full backlog, with few topics and with many. Rounds are interleaved.
-import { FairBacklog } from '../../src/base/flow/fair-backlog.ts';
+import { FairBacklog } from '../../src/core/base/flow/fair-backlog.ts';
 import { Random } from '../harness/random.ts';
 
 const TOPICS = [10, 100, 1000, 10_000];

@@ -5,14 +5,14 @@
 // the cost of the runtime. With `chained` (one publisher, one subscriber), PUBACK waits for the subscriber's PUBACK, as
 // is required to acknowledge a message for a durable session without a commit.
 import net from 'node:net';
-import { SHARE_BYTES } from '../../src/base/bytes/shared-bytes.ts';
-import { BlockPool, Writer } from '../../src/base/bytes/writer.ts';
-import { Turn } from '../../src/base/flow/turn.ts';
-import { IntakeBuffer } from '../../src/broker/session/intake.ts';
-import { Assembler } from '../../src/mqtt/codec/assembler.ts';
-import { newFrame } from '../../src/mqtt/codec/codec.ts';
-import { readFrame } from '../../src/mqtt/codec/frame.ts';
-import { peerOf, StreamConnection } from '../../src/transport/stream.ts';
+import { SHARE_BYTES } from '../../src/core/base/bytes/shared-bytes.ts';
+import { BlockPool, Writer } from '../../src/core/base/bytes/writer.ts';
+import { Turn } from '../../src/core/base/flow/turn.ts';
+import { IntakeBuffer } from '../../src/core/broker/session/intake.ts';
+import { Assembler } from '../../src/core/mqtt/codec/assembler.ts';
+import { newFrame } from '../../src/core/mqtt/codec/codec.ts';
+import { readFrame } from '../../src/core/mqtt/codec/frame.ts';
+import { peerOf, StreamConnection } from '../../src/core/transport/stream.ts';
 
 const turn = new Turn();
 const pool = new BlockPool();

@@ -7,7 +7,7 @@ import { userInfo } from 'node:os';
 import path from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { encodePublish } from '../../src/mqtt/codec/publish.ts';
+import { encodePublish } from '../../src/core/mqtt/codec/publish.ts';
 import { Authority, clientTls } from '../harness/certificates.ts';
 import { tempFolder } from '../harness/folders.ts';
 import { programPath } from '../harness/mosquitto.ts';

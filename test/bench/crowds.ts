@@ -1,8 +1,8 @@
 // The `make bench` rows for many connections: memory per connection, idle CPU time, and bursts of connects and retained
 // messages. Compares the gateway with mosquitto, in a fresh process per row. Called by run.ts (--only crowds).
 import { setTimeout as pause } from 'node:timers/promises';
-import { encodePublish } from '../../src/mqtt/codec/publish.ts';
-import type { DialTarget } from '../../src/transport/transport.ts';
+import { encodePublish } from '../../src/core/mqtt/codec/publish.ts';
+import type { DialTarget } from '../../src/core/transport/transport.ts';
 import { clientTls } from '../harness/certificates.ts';
 import { Device, devices, local } from './device.ts';
 import { Server } from './server.ts';

@@ -1,13 +1,13 @@
 // An MQTT 3.1.1 client light enough for 14,000 instances; it counts received packets. Used by crowds.ts, variants.ts,
 // rest.ts and the files of loads.
 import { setImmediate as nextRound, setTimeout as pause } from 'node:timers/promises';
-import { Wire } from '../../src/cli/bench/wire.ts';
-import { type Frame, newFrame } from '../../src/mqtt/codec/codec.ts';
-import { encodeConnect } from '../../src/mqtt/codec/connect.ts';
-import { readFrame } from '../../src/mqtt/codec/frame.ts';
-import { encodeSubscribe } from '../../src/mqtt/codec/subscribe.ts';
-import { CONNACK, CONNECT, PUBACK, PUBLISH, SUBACK, SUBSCRIBE } from '../../src/mqtt/packet-type.ts';
-import type { DialTarget } from '../../src/transport/transport.ts';
+import { type Frame, newFrame } from '../../src/core/mqtt/codec/codec.ts';
+import { encodeConnect } from '../../src/core/mqtt/codec/connect.ts';
+import { readFrame } from '../../src/core/mqtt/codec/frame.ts';
+import { encodeSubscribe } from '../../src/core/mqtt/codec/subscribe.ts';
+import { CONNACK, CONNECT, PUBACK, PUBLISH, SUBACK, SUBSCRIBE } from '../../src/core/mqtt/packet-type.ts';
+import type { DialTarget } from '../../src/core/transport/transport.ts';
+import { Wire } from '../../src/tools/cli/bench/wire.ts';
 
 const PINGREQ_BYTES = Buffer.from([0xc0, 0]);
 const RETRY_MS = 1000;

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { exportJWK, generateKeyPair, SignJWT } from 'jose';
-import { line7 } from '../auth/support.ts';
+import { line7 } from '../core/auth/support.ts';
 import { Authority } from '../harness/certificates.ts';
 import { freePort } from '../harness/port.ts';
 import { Slapd } from '../harness/slapd.ts';

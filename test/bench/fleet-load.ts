@@ -1,9 +1,9 @@
 // One run of a fleet against one broker: devices that each send one small reading a write, and one reader of them all.
 // Paces by polling the clock, because a timer would send in bursts; that takes a core.
 import { setImmediate as nextRound, setTimeout as pause } from 'node:timers/promises';
-import { Wire } from '../../src/cli/bench/wire.ts';
-import { encodePublish } from '../../src/mqtt/codec/publish.ts';
-import type { DialTarget } from '../../src/transport/transport.ts';
+import { encodePublish } from '../../src/core/mqtt/codec/publish.ts';
+import type { DialTarget } from '../../src/core/transport/transport.ts';
+import { Wire } from '../../src/tools/cli/bench/wire.ts';
 import { Device, devices, local, storm } from './device.ts';
 import type { Server } from './server.ts';
 

@@ -2,7 +2,7 @@
 // real server. The gateway has a store; mosquitto and influx-script.py do the same job in memory.
 import path from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { encodePublish } from '../../src/mqtt/codec/publish.ts';
+import { encodePublish } from '../../src/core/mqtt/codec/publish.ts';
 import { hasInflux, TestInflux } from '../harness/influx.ts';
 import { PYTHON } from '../harness/samples.ts';
 import { type Device, devices, local } from './device.ts';

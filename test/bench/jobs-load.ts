@@ -1,7 +1,7 @@
 // The load of jobs.ts: devices that send numbered readings at QoS 1, a worker that answers each, and a subscriber with
 // a stored session that takes the results. Paces by polling the clock, like fleet-load.ts.
 import { setImmediate as nextRound, setTimeout as pause } from 'node:timers/promises';
-import { encodePublish } from '../../src/mqtt/codec/publish.ts';
+import { encodePublish } from '../../src/core/mqtt/codec/publish.ts';
 import { Device, devices, local } from './device.ts';
 import { BACK, dial, OUT } from './loop.ts';
 import type { Server } from './server.ts';

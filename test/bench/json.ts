@@ -3,11 +3,11 @@
 //   npx tsx test/bench/json.ts PORT SECONDS
 // Closed loop. All results have the same length, so they are counted by bytes; the first of each read is checked.
 import net from 'node:net';
-import type { LoadResult } from '../../src/cli/bench/run.ts';
-import { encodeConnect } from '../../src/mqtt/codec/connect.ts';
-import { encodePublish } from '../../src/mqtt/codec/publish.ts';
-import { encodeSubscribe } from '../../src/mqtt/codec/subscribe.ts';
-import { CONNECT, SUBSCRIBE } from '../../src/mqtt/packet-type.ts';
+import { encodeConnect } from '../../src/core/mqtt/codec/connect.ts';
+import { encodePublish } from '../../src/core/mqtt/codec/publish.ts';
+import { encodeSubscribe } from '../../src/core/mqtt/codec/subscribe.ts';
+import { CONNECT, SUBSCRIBE } from '../../src/core/mqtt/packet-type.ts';
+import type { LoadResult } from '../../src/tools/cli/bench/run.ts';
 
 const TOPICS = 1000;
 const PAYLOAD_BYTES = 64;

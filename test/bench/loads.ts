@@ -3,10 +3,10 @@
 import { once } from 'node:events';
 import net from 'node:net';
 import { connectAsync, type IClientOptions } from 'mqtt';
-import { encodeConnect } from '../../src/mqtt/codec/connect.ts';
-import { encodePublish } from '../../src/mqtt/codec/publish.ts';
-import { encodeSubscribe } from '../../src/mqtt/codec/subscribe.ts';
-import { CONNECT, SUBSCRIBE } from '../../src/mqtt/packet-type.ts';
+import { encodeConnect } from '../../src/core/mqtt/codec/connect.ts';
+import { encodePublish } from '../../src/core/mqtt/codec/publish.ts';
+import { encodeSubscribe } from '../../src/core/mqtt/codec/subscribe.ts';
+import { CONNECT, SUBSCRIBE } from '../../src/core/mqtt/packet-type.ts';
 import type { Server } from './server.ts';
 
 /** Runs for about that long; returns the number of messages or logins. */

@@ -3,7 +3,7 @@
 import type { Socket } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
 import { connectAsync } from 'mqtt';
-import type { Protocol, SpSocket } from '../../src/sp/sp.ts';
+import type { Protocol, SpSocket } from '../../src/core/sp/sp.ts';
 import { SP_DEFAULTS, testDriver, Watch } from '../harness/sp-sockets.ts';
 import { median } from './scenarios.ts';
 import { Server } from './server.ts';

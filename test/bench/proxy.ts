@@ -11,7 +11,7 @@ import net from 'node:net';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import type { LoadResult } from '../../src/cli/bench/run.ts';
+import type { LoadResult } from '../../src/tools/cli/bench/run.ts';
 import { tempFolder } from '../harness/folders.ts';
 import { programPath } from '../harness/mosquitto.ts';
 import { freePort } from '../harness/port.ts';

@@ -5,7 +5,7 @@
 import path from 'node:path';
 import { setImmediate as nextRound, setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { encodePublish } from '../../src/mqtt/codec/publish.ts';
+import { encodePublish } from '../../src/core/mqtt/codec/publish.ts';
 import { SP_DEFAULTS, testDriver } from '../harness/sp-sockets.ts';
 import { until } from '../harness/wait.ts';
 import { Device, local } from './device.ts';

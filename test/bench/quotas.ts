@@ -6,10 +6,10 @@ import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { encodePacket } from '../../src/mqtt/codec/packet.ts';
-import { encodePublish } from '../../src/mqtt/codec/publish.ts';
-import type { ConnectPacket } from '../../src/mqtt/packet.ts';
-import { CONNECT, SUBSCRIBE } from '../../src/mqtt/packet-type.ts';
+import { encodePacket } from '../../src/core/mqtt/codec/packet.ts';
+import { encodePublish } from '../../src/core/mqtt/codec/publish.ts';
+import type { ConnectPacket } from '../../src/core/mqtt/packet.ts';
+import { CONNECT, SUBSCRIBE } from '../../src/core/mqtt/packet-type.ts';
 import { Server } from './server.ts';
 
 const CLIENTS = 50;

@@ -4,8 +4,8 @@
 import path from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { DRAFTS } from '../../src/cli/init/drafts.ts';
-import { encodePublish } from '../../src/mqtt/codec/publish.ts';
+import { encodePublish } from '../../src/core/mqtt/codec/publish.ts';
+import { DRAFTS } from '../../src/tools/cli/init/drafts.ts';
 import { programPath } from '../harness/mosquitto.ts';
 import { PYTHON } from '../harness/samples.ts';
 import { SERVICE } from './loop.ts';

@@ -3,7 +3,7 @@
 import { spawn } from 'node:child_process';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
-import type { LoadResult } from '../../src/cli/bench/run.ts';
+import type { LoadResult } from '../../src/tools/cli/bench/run.ts';
 import type { Server } from './server.ts';
 import type { VariantName } from './variants.ts';
 

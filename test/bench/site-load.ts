@@ -1,9 +1,9 @@
 // The peers of site.ts: devices that send numbered readings, and a line to the central broker that can be cut.
 import net from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
-import { encodePublish } from '../../src/mqtt/codec/publish.ts';
-import { PUBCOMP, PUBREC, PUBREL } from '../../src/mqtt/packet-type.ts';
-import type { DialTarget } from '../../src/transport/transport.ts';
+import { encodePublish } from '../../src/core/mqtt/codec/publish.ts';
+import { PUBCOMP, PUBREC, PUBREL } from '../../src/core/mqtt/packet-type.ts';
+import type { DialTarget } from '../../src/core/transport/transport.ts';
 import type { Random } from '../harness/random.ts';
 import { Device } from './device.ts';
 

@@ -7,7 +7,7 @@ import path from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { connectAsync, type MqttClient } from 'mqtt';
-import { encodePublish } from '../../src/mqtt/codec/publish.ts';
+import { encodePublish } from '../../src/core/mqtt/codec/publish.ts';
 import { programPath } from '../harness/mosquitto.ts';
 import { PYTHON } from '../harness/samples.ts';
 import { type Device, devices, local } from './device.ts';

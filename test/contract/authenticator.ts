@@ -1,9 +1,9 @@
 // The contract between session/ and every authenticator: the user `known` with `password` is accepted under that name.
 // Anything else is refused with a reason code and a stable keyword, synchronously or by a promise that never rejects.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { AuthResult, Credentials } from '../../src/auth/auth.ts';
-import type { AccessControl } from '../../src/auth/chain.ts';
-import { credentials } from '../auth/support.ts';
+import type { AuthResult, Credentials } from '../../src/core/auth/auth.ts';
+import type { AccessControl } from '../../src/core/auth/chain.ts';
+import { credentials } from '../core/auth/support.ts';
 
 export interface AuthenticatorUnderTest {
   make(): Promise<AccessControl>;

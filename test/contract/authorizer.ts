@@ -1,8 +1,8 @@
 // The contract between session/ and every authorizer: the user `u` with client id `c` may publish to and read
 // `yes/...`, but not `no/...`. Server topics are refused regardless of the source; deliver() never waits.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { Authorizer, Identity } from '../../src/auth/auth.ts';
-import type { AccessControl } from '../../src/auth/chain.ts';
+import type { Authorizer, Identity } from '../../src/core/auth/auth.ts';
+import type { AccessControl } from '../../src/core/auth/chain.ts';
 
 export interface AuthorizerUnderTest {
   make(): Promise<AccessControl>;

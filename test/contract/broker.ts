@@ -1,12 +1,12 @@
 // The contract between every engine (broker.ts) and its users: listeners, bridges, REST and console. Run by
-// test/broker/native.test.ts. Clients use 3.1.1, which every engine supports; engine-specific features are tested
+// test/core/broker/native.test.ts. Clients use 3.1.1, which every engine supports; engine-specific features are tested
 // elsewhere.
 import { afterEach, describe, expect, test } from 'vitest';
-import type { BrokerEvent, LocalOptions, LocalReceiver } from '../../src/broker/broker.ts';
-import { Hold } from '../../src/mqtt/message.ts';
-import type { Qos } from '../../src/mqtt/packet.ts';
-import { PUBACK, SUBACK, SUBSCRIBE } from '../../src/mqtt/packet-type.ts';
-import { type Room, type RoomOptions, settled } from '../broker/room.ts';
+import type { BrokerEvent, LocalOptions, LocalReceiver } from '../../src/core/broker/broker.ts';
+import { Hold } from '../../src/core/mqtt/message.ts';
+import type { Qos } from '../../src/core/mqtt/packet.ts';
+import { PUBACK, SUBACK, SUBSCRIBE } from '../../src/core/mqtt/packet-type.ts';
+import { type Room, type RoomOptions, settled } from '../core/broker/room.ts';
 
 const BRIDGE: LocalOptions = {
   clientId: 'bridge',

@@ -1,8 +1,8 @@
-// The contract of every SP driver, on any transport; run by test/sp/*.test.ts. A driver lists unsupported features in
-// `cannot`; their tests are reported as skipped with that reason.
+// The contract of every SP driver, on any transport; run by test/core/sp/*.test.ts. A driver lists unsupported features
+// in `cannot`; their tests are reported as skipped with that reason.
 import { rmSync } from 'node:fs';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import type { Protocol, SpDriver, SpOptions, SpSocket } from '../../src/sp/sp.ts';
+import type { Protocol, SpDriver, SpOptions, SpSocket } from '../../src/core/sp/sp.ts';
 import { tempFolder } from '../harness/folders.ts';
 import { SP_DEFAULTS, sendText, Watch } from '../harness/sp-sockets.ts';
 import { needs } from '../harness/system.ts';

@@ -2,9 +2,9 @@
 // files restores everything the barrier covers. `make` returns an unopened journal; `reopen` returns one on the files
 // as a crash would leave them.
 import { afterEach, describe, expect, test } from 'vitest';
-import type { Origin } from '../../src/mqtt/message.ts';
-import { laneKey } from '../../src/mqtt/queued.ts';
-import type { Journal } from '../../src/store/store.ts';
+import type { Origin } from '../../src/core/mqtt/message.ts';
+import { laneKey } from '../../src/core/mqtt/queued.ts';
+import type { Journal } from '../../src/core/store/store.ts';
 import {
   loadWhole,
   message,

@@ -1,7 +1,7 @@
-// The contract of every kind of Connection. Run once per carrier by test/transport/*.test.ts, with a factory for
+// The contract of every kind of Connection. Run once per carrier by test/core/transport/*.test.ts, with a factory for
 // connected pairs. Must know nothing about the carrier except its traits.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { CloseReason, Connection } from '../../src/transport/transport.ts';
+import type { CloseReason, Connection } from '../../src/core/transport/transport.ts';
 import { turns, until } from '../harness/wait.ts';
 import { testWriteOutcomes } from './write-outcomes.ts';
 

@@ -1,7 +1,7 @@
 // The part of the transport contract that spools rely on: a write that was lost never looks like a success.
 // Run by transport.ts for every carrier.
 import { expect, it } from 'vitest';
-import type { Connection } from '../../src/transport/transport.ts';
+import type { Connection } from '../../src/core/transport/transport.ts';
 
 const BYTE = Buffer.of(1);
 /** More than the system buffers. */

@@ -5,9 +5,9 @@ import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import type { Command } from 'commander';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { DROPS } from '../../src/bridge/counters.ts';
-import { wholeProgram } from '../../src/cli/cli.ts';
-import { loadConfig } from '../../src/config/load.ts';
+import { DROPS } from '../../src/core/bridge/counters.ts';
+import { loadConfig } from '../../src/gateway/config/load.ts';
+import { wholeProgram } from '../../src/tools/cli/cli.ts';
 import { tempFolder } from '../harness/folders.ts';
 
 const ROOT = path.join(import.meta.dirname, '../..');

@@ -3,8 +3,8 @@ import { spawnSync } from 'node:child_process';
 import { chmodSync, existsSync, readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { loadConfig } from '../../src/config/load.ts';
-import { openDatabase } from '../../src/store/sqlite/driver.ts';
+import { openDatabase } from '../../src/core/store/sqlite/driver.ts';
+import { loadConfig } from '../../src/gateway/config/load.ts';
 import { tempFolder } from '../harness/folders.ts';
 import { PYTHON, sampleText } from '../harness/samples.ts';
 

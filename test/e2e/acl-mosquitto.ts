@@ -1,8 +1,8 @@
 // Compares verdicts on an ACL file with those of a real mosquitto: who may write (the v5 PUBACK) and who may read
 // (deliveries). One process serves many queries and reloads for each file. A probe detects when the new file is active.
-import { AclFile } from '../../src/auth/acl/file.ts';
-import { READ, WRITE } from '../../src/auth/acl/tree.ts';
-import { textFile } from '../../src/auth/text-file.ts';
+import { AclFile } from '../../src/core/auth/acl/file.ts';
+import { READ, WRITE } from '../../src/core/auth/acl/tree.ts';
+import { textFile } from '../../src/core/auth/text-file.ts';
 import { TestClient } from '../harness/client.ts';
 import { Mosquitto } from '../harness/mosquitto.ts';
 import { Random } from '../harness/random.ts';

@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs';
 import type { Locator, Page } from 'playwright-core';
 import { describe, expect, test } from 'vitest';
-import { allRoutes } from '../../src/admin/api/routes.ts';
+import { allRoutes } from '../../src/tools/admin/api/routes.ts';
 import { missing, operationOf, picture } from '../harness/browser.ts';
 import { freePort } from '../harness/port.ts';
 import { press, SKIPPED, save, sees, visits } from './console-visit.ts';

@@ -2,10 +2,10 @@
 import { readFileSync } from 'node:fs';
 import type { Page } from 'playwright-core';
 import { describe, expect, onTestFinished, test } from 'vitest';
+import { Fleet, PATIENT } from '../features/sites/fleet.ts';
 import { missing, picture } from '../harness/browser.ts';
 import { Authority, hasOpenssl } from '../harness/certificates.ts';
 import { hasInflux, TestInflux } from '../harness/influx.ts';
-import { Fleet, PATIENT } from '../sites/fleet.ts';
 import { press, SKIPPED, save, sees, visits } from './console-visit.ts';
 
 /** A hub that demands a client certificate, and the form of an uplink to it, filled in and tested. */

@@ -1,7 +1,7 @@
 // The Sites page in a real browser, in both languages, with 300 sites.
 import { expect, onTestFinished, test } from 'vitest';
+import { Fleet, reportOf } from '../features/sites/fleet.ts';
 import { buildPages, faults, launch, missing, open, picture } from '../harness/browser.ts';
-import { Fleet, reportOf } from '../sites/fleet.ts';
 
 const MARKUP = '<img src=x onerror=alert(1)>';
 

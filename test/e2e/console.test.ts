@@ -5,11 +5,11 @@ import path from 'node:path';
 import mqtt, { type MqttClient } from 'mqtt';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
-import { loadPages } from '../../src/admin/http/pages.ts';
-import { ConsoleStage, VIEWER } from '../admin/stand-ins.ts';
+import { loadPages } from '../../src/tools/admin/http/pages.ts';
 import { buildPages, faults, launch, missing, type Opened, open, picture } from '../harness/browser.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
 import { HELLO, RawSp } from '../harness/raw-sp.ts';
+import { ConsoleStage, VIEWER } from '../tools/admin/stand-ins.ts';
 
 const CONF = `
 listeners.tcp { bind = "127.0.0.1:0" }

@@ -5,10 +5,10 @@ import { existsSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import type { Browser } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
-import { loadPages } from '../../src/admin/http/pages.ts';
-import { ask } from '../admin/request.ts';
-import { ConsoleStage } from '../admin/stand-ins.ts';
+import { loadPages } from '../../src/tools/admin/http/pages.ts';
 import { launch, missing, type Opened, open, picture } from '../harness/browser.ts';
+import { ask } from '../tools/admin/request.ts';
+import { ConsoleStage } from '../tools/admin/stand-ins.ts';
 
 const ROOT = path.join(import.meta.dirname, '../..');
 const DOCS = path.join(ROOT, 'dist/docs');

@@ -5,9 +5,9 @@ import net from 'node:net';
 import path from 'node:path';
 import mqtt from 'mqtt';
 import { afterEach, describe, expect, it } from 'vitest';
-import { Aedes } from '../../src/library/aedes/aedes.ts';
-import { createGateway, type EmbeddedGateway, GatewayError } from '../../src/library/library.ts';
-import { dial } from '../../src/library/nng/nng.ts';
+import { Aedes } from '../../src/tools/library/aedes/aedes.ts';
+import { createGateway, type EmbeddedGateway, GatewayError } from '../../src/tools/library/library.ts';
+import { dial } from '../../src/tools/library/nng/nng.ts';
 import { tempFolder } from '../harness/folders.ts';
 
 const page = readFileSync(new URL('../../docs/guides/embedding.md', import.meta.url), 'utf8');

@@ -109,7 +109,7 @@ async function staticImportsOf(entry: string): Promise<string[]> {
   return Object.keys(metafile.inputs);
 }
 
-it.each(['src/cli/run.ts', 'src/addons/rules/engine.ts'])(
+it.each(['src/tools/cli/run.ts', 'src/features/rules/engine.ts'])(
   '%s loads nothing of windows, every or for',
   async (entry) => {
     expect((await staticImportsOf(entry)).filter((file) => /rules\/(windows|every|for|states)\b/.test(file))).toEqual(
@@ -119,12 +119,12 @@ it.each(['src/cli/run.ts', 'src/addons/rules/engine.ts'])(
 );
 
 it('every start needs no importer, and nothing of accounts, tokens or SCRAM', async () => {
-  const files = await staticImportsOf('src/cli/run.ts');
-  const optional = /mosquitto\/|keyvalue|auth\/(accounts|jwt|scram)\/|formats\/accounts|account-commands/;
+  const files = await staticImportsOf('src/tools/cli/run.ts');
+  const optional = /mosquitto-import\/|keyvalue|(accounts|jwt|scram)\/(?!part)|credentials\/accounts|account-commands/;
   // What recognises a mosquitto.conf, and the secret that the chain owns.
   const detection = ['bridge', 'detect', 'general', 'lines', 'listener', 'option', 'options'];
   expect(files.filter((file) => optional.test(file)).sort()).toEqual([
-    'src/auth/scram/secret.ts',
-    ...detection.map((name) => `src/config/mosquitto/${name}.ts`),
+    ...detection.map((name) => `src/features/mosquitto-import/${name}.ts`),
+    'src/features/scram/secret.ts',
   ]);
 });

@@ -3,7 +3,7 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import mqtt, { type IClientOptions, type MqttClient } from 'mqtt';
 import { afterEach, describe, expect, it } from 'vitest';
-import { createGateway, type EmbeddedGateway, type GatewayHooks } from '../../src/library/library.ts';
+import { createGateway, type EmbeddedGateway, type GatewayHooks } from '../../src/tools/library/library.ts';
 import { tempFolder } from '../harness/folders.ts';
 
 let gateway: EmbeddedGateway | null = null;

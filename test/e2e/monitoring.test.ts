@@ -5,10 +5,10 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { connectAsync } from 'mqtt';
 import { expect, test } from 'vitest';
-import { renderMetrics } from '../../src/admin/metrics/prometheus.ts';
-import { SITE_METRICS } from '../../src/admin/sites/collector.ts';
+import { SITE_METRICS } from '../../src/features/sites/collector.ts';
+import { CLUSTER_METRICS } from '../../src/features/standby/part/metrics.ts';
 import { CERTIFICATE_METRICS } from '../../src/gateway/certificates.ts';
-import { CLUSTER_METRICS } from '../../src/gateway/features/cluster/metrics.ts';
+import { renderMetrics } from '../../src/tools/admin/metrics/prometheus.ts';
 import { tempFolder } from '../harness/folders.ts';
 import { testGateway } from '../harness/gateway.ts';
 
@@ -56,7 +56,7 @@ test('dashboard and rules name metrics that the gateway has', async () => {
   const known = names().add(CERTIFICATE_METRICS.expires.name);
   // Only present with a standby; covered by standby.test.ts.
   for (const { name } of Object.values(CLUSTER_METRICS)) known.add(name);
-  // Only present once a site has reported; covered by test/sites/reports.test.ts.
+  // Only present once a site has reported; covered by test/features/sites/reports.test.ts.
   for (const { name } of Object.values(SITE_METRICS)) known.add(name);
   await gateway.stop();
   const expressions = panelExpressions();

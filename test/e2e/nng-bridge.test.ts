@@ -2,7 +2,7 @@
 
 import mqtt, { type MqttClient } from 'mqtt';
 import { afterEach, expect, test } from 'vitest';
-import type { SpSocket } from '../../src/sp/sp.ts';
+import type { SpSocket } from '../../src/core/sp/sp.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
 import { SP_DEFAULTS, sendText, testDriver, Watch } from '../harness/sp-sockets.ts';
 

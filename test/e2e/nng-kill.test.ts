@@ -3,7 +3,7 @@
 import { readFileSync, rmSync } from 'node:fs';
 import { connect } from 'node:net';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
-import type { Protocol, SpSocket } from '../../src/sp/sp.ts';
+import type { Protocol, SpSocket } from '../../src/core/sp/sp.ts';
 import { Firehose } from '../harness/firehose.ts';
 import { gatewayProgram, KillGateway, type Program } from '../harness/kill-gateway.ts';
 import { SP_DEFAULTS, sendText, testDriver, Watch } from '../harness/sp-sockets.ts';

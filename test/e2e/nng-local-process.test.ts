@@ -6,7 +6,7 @@ import path from 'node:path';
 import mqtt, { type MqttClient } from 'mqtt';
 import { expect, onTestFinished, test } from 'vitest';
 import { WebSocket } from 'ws';
-import { DRAFTS } from '../../src/cli/init/drafts.ts';
+import { DRAFTS } from '../../src/tools/cli/init/drafts.ts';
 import { tempFolder } from '../harness/folders.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
 import { otherGroup } from '../harness/groups.ts';

@@ -2,7 +2,7 @@
 // and dialing, over tcp and ipc. Skipped, with the reason, where a program is not installed.
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import type { Protocol, SpOptions, SpSocket } from '../../src/sp/sp.ts';
+import type { Protocol, SpOptions, SpSocket } from '../../src/core/sp/sp.ts';
 import { Authority, hasOpenssl, serverTls } from '../harness/certificates.ts';
 import { tempFolder } from '../harness/folders.ts';
 import { freePort } from '../harness/port.ts';

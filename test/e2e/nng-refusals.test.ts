@@ -3,7 +3,7 @@ import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { afterAll, afterEach, describe, expect, onTestFinished, test } from 'vitest';
-import { loadConfig } from '../../src/config/load.ts';
+import { loadConfig } from '../../src/gateway/config/load.ts';
 import { Firehose } from '../harness/firehose.ts';
 import { tempFolder } from '../harness/folders.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
@@ -48,7 +48,7 @@ test.skipIf(!hasNanocat).each([`ipc://${folder}/e.ipc`, 'tcp://127.0.0.1:0'])(
   async (url) => {
     const started = await filled(pair('ekuiper', url), ['x'.repeat(1_500_000), 'small']);
     let printed = '';
-    // The worker is restarted, as by a supervisor. One that stays is in test/sp/large-frames.test.ts.
+    // The worker is restarted, as by a supervisor. One that stays is in test/core/sp/large-frames.test.ts.
     for (let workers = 0; logged('QUE-DEAD-LETTER').length === 0; workers++) {
       expect(workers).toBeLessThan(12);
       const nanocat = spawn('nanocat', ['--pair', '--connect', boundOf(started, 'pair', 'p'), '--ascii']);

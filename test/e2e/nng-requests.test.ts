@@ -1,9 +1,9 @@
 // Bridges of the types req and rep: MQTT 5 clients ask a local process, local processes ask for retained values and
-// publish. The peers are sockets of the library; test/sp/requests.test.ts shows that their requests match libnng's byte
-// for byte.
+// publish. The peers are sockets of the library; test/core/sp/requests.test.ts shows that their requests match libnng's
+// byte for byte.
 import mqtt, { type IClientPublishOptions, type MqttClient } from 'mqtt';
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
-import type { OnRequest, SpSocket } from '../../src/sp/sp.ts';
+import type { OnRequest, SpSocket } from '../../src/core/sp/sp.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
 import { HEAD } from '../harness/nng-gateway.ts';
 import { SP_DEFAULTS, testDriver, Watch } from '../harness/sp-sockets.ts';

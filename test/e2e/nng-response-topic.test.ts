@@ -1,4 +1,4 @@
-// Where a requester may have a req bridge publish if there is no response_filter: src/broker/response-topic.ts.
+// Where a requester may have a req bridge publish if there is no response_filter: src/core/broker/response-topic.ts.
 // No peer is connected, so an accepted request is answered with a timeout.
 import { once } from 'node:events';
 import { createServer } from 'node:http';

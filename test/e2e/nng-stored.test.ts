@@ -1,6 +1,6 @@
 // A push or pair without `qos` or `spool` keeps acknowledged messages in the store's spare room.
 import { afterAll, expect, onTestFinished, test } from 'vitest';
-import { dial } from '../../src/library/nng/nng.ts';
+import { dial } from '../../src/tools/library/nng/nng.ts';
 import { Site } from '../gateway/site.ts';
 import { gatewayProgram, KillGateway } from '../harness/kill-gateway.ts';
 import { until, untilCount } from '../harness/wait.ts';

@@ -1,9 +1,9 @@
 // The truth tables of the bridges over the wire: a whole gateway, a real socket, on both drivers. Rule semantics are
-// tested in test/bridge/nng/rules.test.ts; here every row goes through sockets, router and bridge.
+// tested in test/core/bridge/nng/rules.test.ts; here every row goes through sockets, router and bridge.
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import type { Compat, ForwardOptions, SubscriptionOptions } from '../../src/bridge/bridge.ts';
-import type { LocalClient } from '../../src/broker/broker.ts';
-import type { SpSocket } from '../../src/sp/sp.ts';
+import type { Compat, ForwardOptions, SubscriptionOptions } from '../../src/core/bridge/bridge.ts';
+import type { LocalClient } from '../../src/core/broker/broker.ts';
+import type { SpSocket } from '../../src/core/sp/sp.ts';
 import { forward, pubBridge, subBridge, taking } from '../harness/bridges.ts';
 import { tempFolder } from '../harness/folders.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';

@@ -7,10 +7,10 @@ import { KillClient } from '../harness/kill-client.ts';
 import { gatewayProgram, KillGateway, type Program } from '../harness/kill-gateway.ts';
 import { NngPeers } from '../harness/nng-peer.ts';
 import { SP_DEFAULTS, testDriver, Watch } from '../harness/sp-sockets.ts';
-import { openJobsAt } from '../library/nng/sockets.ts';
 import { jobIdsUnderKills } from '../search/workers/job-ids.ts';
 import { libraryWork } from '../search/workers/library-work.ts';
 import { workUnderKills } from '../search/workers/work-kills.ts';
+import { openJobsAt } from '../tools/library/nng/sockets.ts';
 
 const workers = new NngPeers('rep-worker.c');
 let program: Program;

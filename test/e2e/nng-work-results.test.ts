@@ -1,7 +1,7 @@
 // The results of work in a whole gateway with a store: when that is full, and when their subscriber is away.
 import mqtt, { type MqttClient } from 'mqtt';
 import { expect, onTestFinished, test } from 'vitest';
-import { DRAFTS } from '../../src/cli/init/drafts.ts';
+import { DRAFTS } from '../../src/tools/cli/init/drafts.ts';
 import { tempFolder } from '../harness/folders.ts';
 import { testGateway } from '../harness/gateway.ts';
 import { SP_DEFAULTS, testDriver } from '../harness/sp-sockets.ts';

@@ -1,5 +1,5 @@
 import { afterAll, afterEach, expect, test } from 'vitest';
-import { DRAFTS } from '../../src/cli/init/drafts.ts';
+import { DRAFTS } from '../../src/tools/cli/init/drafts.ts';
 import { Firehose } from '../harness/firehose.ts';
 import { tempFolder } from '../harness/folders.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';

@@ -1,7 +1,7 @@
 // Shutdown and reconfiguration follow the data flow: messages acknowledged before a stop or a bridge removal reach
 // every bridge. The gateway runs in its own process, with a working NNG pipeline, NNG publisher and remote broker.
 import { afterEach, beforeAll, describe, expect, test } from 'vitest';
-import type { Protocol, SpSocket } from '../../src/sp/sp.ts';
+import type { Protocol, SpSocket } from '../../src/core/sp/sp.ts';
 import { KillClient } from '../harness/kill-client.ts';
 import { gatewayProgram, KillGateway, type Program } from '../harness/kill-gateway.ts';
 import { KillRemote } from '../harness/kill-remote.ts';

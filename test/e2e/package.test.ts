@@ -4,7 +4,7 @@ import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { beforeAll, expect, it } from 'vitest';
 import { probe } from '../../scripts/release/probes.ts';
-import { type FeatureName, OPTIONAL_FEATURES } from '../../src/base/system/packages.ts';
+import { type FeatureName, OPTIONAL_FEATURES } from '../../src/core/base/system/packages.ts';
 import { tempFolder } from '../harness/folders.ts';
 import { noRedis } from '../harness/redis.ts';
 

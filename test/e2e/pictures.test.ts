@@ -1,9 +1,9 @@
-// Large messages are not copied, and their buffers are reused (src/base/bytes/shared-bytes.ts). Whatever still refers
-// to a picture must find it unchanged after many others have come, over MQTT and over SP.
+// Large messages are not copied, and their buffers are reused (src/core/base/bytes/shared-bytes.ts). Whatever still
+// refers to a picture must find it unchanged after many others have come, over MQTT and over SP.
 import { connectAsync } from 'mqtt';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { SharedBytes } from '../../src/base/bytes/shared-bytes.ts';
-import { Message } from '../../src/mqtt/message.ts';
+import { SharedBytes } from '../../src/core/base/bytes/shared-bytes.ts';
+import { Message } from '../../src/core/mqtt/message.ts';
 import { tempFolder } from '../harness/folders.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
 import { Cameras, drawPicture, framesOf, type Picture } from '../harness/pictures.ts';

@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import path from 'node:path';
 import { connectAsync } from 'mqtt';
 import { expect, onTestFinished, test } from 'vitest';
-import { Folder } from '../auth/support.ts';
+import { Folder } from '../core/auth/support.ts';
 
 const MAIN = path.join(import.meta.dirname, '../../dist/main.js');
 const HELPER = `import { connect } from 'node:net';

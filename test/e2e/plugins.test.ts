@@ -4,8 +4,13 @@ import path from 'node:path';
 import { Duplex, duplexPair } from 'node:stream';
 import mqtt, { type MqttClient } from 'mqtt';
 import { afterEach, describe, expect, test } from 'vitest';
-import { isOfFile } from '../../src/gateway/features/plugins/own-error.ts';
-import { createGateway, type EmbeddedGateway, GatewayError, type GatewayHooks } from '../../src/library/library.ts';
+import { isOfFile } from '../../src/features/plugins/own-error.ts';
+import {
+  createGateway,
+  type EmbeddedGateway,
+  GatewayError,
+  type GatewayHooks,
+} from '../../src/tools/library/library.ts';
 import { tempFolder } from '../harness/folders.ts';
 
 const cleanups: (() => unknown)[] = [];

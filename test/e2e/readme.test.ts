@@ -2,8 +2,8 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { runCli } from '../../src/cli/cli.ts';
-import { loadConfig } from '../../src/config/load.ts';
+import { loadConfig } from '../../src/gateway/config/load.ts';
+import { runCli } from '../../src/tools/cli/cli.ts';
 import { tempFolder } from '../harness/folders.ts';
 import { fakeIo } from '../harness/io.ts';
 

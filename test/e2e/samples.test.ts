@@ -1,8 +1,8 @@
 // The programs of etc/examples with their configurations, their simulated devices and the real libraries.
 import { existsSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { PROBATION_MS } from '../../src/bridge/nng/link.ts';
-import { DRAFTS } from '../../src/cli/init/drafts.ts';
+import { PROBATION_MS } from '../../src/core/bridge/nng/link.ts';
+import { DRAFTS } from '../../src/tools/cli/init/drafts.ts';
 import { freePort } from '../harness/port.ts';
 import { BAD_PAYLOADS, burstOf, hasNanomsg, LANGUAGES, SampleSite, sampleText } from '../harness/samples.ts';
 import { benchLimit } from '../harness/timing.ts';

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import { connectAsync } from 'mqtt';
 import { expect, onTestFinished, test } from 'vitest';
-import { DRAFTS } from '../../src/cli/init/drafts.ts';
+import { DRAFTS } from '../../src/tools/cli/init/drafts.ts';
 import { testGateway } from '../harness/gateway.ts';
 import { hasInflux, TestInflux } from '../harness/influx.ts';
 import { gatewayProgram, KillGateway } from '../harness/kill-gateway.ts';

@@ -8,8 +8,8 @@ import { TestClient } from '../harness/client.ts';
 import { gatewayProgram, KillGateway, type Program } from '../harness/kill-gateway.ts';
 import { noPostgres, PG_PASSWORD, TestPostgres } from '../harness/postgres.ts';
 import { startPair, TestNode } from '../harness/standby.ts';
-import { openJobsAt } from '../library/nng/sockets.ts';
 import { standbyChaos } from '../search/standby/standby-chaos.ts';
+import { openJobsAt } from '../tools/library/nng/sockets.ts';
 
 const why = noPostgres();
 const LONG_MS = 300_000;

@@ -2,7 +2,7 @@
 import { connect } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
-import { LINGER_MS } from '../../src/transport/stream.ts';
+import { LINGER_MS } from '../../src/core/transport/stream.ts';
 import { gatewayProgram, KillGateway } from '../harness/kill-gateway.ts';
 import { untilCount } from '../harness/wait.ts';
 import { MqttPeer } from '../search/releases/peers.ts';

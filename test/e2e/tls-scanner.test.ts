@@ -5,9 +5,9 @@ import { readFileSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import { type ConnectionOptions, connect as tlsConnect } from 'node:tls';
 import { describe, expect, it } from 'vitest';
-import { systemClock } from '../../src/base/clock.ts';
-import { nullLog } from '../../src/base/log/log.ts';
-import { loadConfig } from '../../src/config/load.ts';
+import { systemClock } from '../../src/core/base/clock.ts';
+import { nullLog } from '../../src/core/base/log/log.ts';
+import { loadConfig } from '../../src/gateway/config/load.ts';
 import { Gateway } from '../../src/gateway/gateway.ts';
 import { Authority, hasOpenssl } from '../harness/certificates.ts';
 

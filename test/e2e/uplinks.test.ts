@@ -2,8 +2,8 @@
 // stand-ins. Each real server is started once.
 import mqtt, { type IClientOptions, type MqttClient } from 'mqtt';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import type { BridgeStatus } from '../../src/bridge/bridge.ts';
-import { probeMqttBridge } from '../../src/gateway/features/probe/probe.ts';
+import type { BridgeStatus } from '../../src/core/bridge/bridge.ts';
+import { probeMqttBridge } from '../../src/features/connection-test/probe.ts';
 import { AWS_IOT, CloudStandIn, EVENT_GRID, iotHub, type Service } from '../harness/cloud-stand-in.ts';
 import { FlappyLink } from '../harness/flappy-link.ts';
 import { tempFolder } from '../harness/folders.ts';

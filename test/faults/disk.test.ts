@@ -4,9 +4,9 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 
 import { join } from 'node:path';
 import { connectAsync } from 'mqtt';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { openArchive } from '../../src/addons/archive/file.ts';
-import { QUOTA_EXCEEDED } from '../../src/mqtt/reason.ts';
-import { openStore } from '../../src/store/sqlite/open.ts';
+import { QUOTA_EXCEEDED } from '../../src/core/mqtt/reason.ts';
+import { openStore } from '../../src/core/store/sqlite/open.ts';
+import { openArchive } from '../../src/features/recording/file.ts';
 import { tempFolder } from '../harness/folders.ts';
 import { gatewayProgram, type Program } from '../harness/kill-gateway.ts';
 import { canMount, TestDisk } from '../harness/mounts.ts';

@@ -1,10 +1,10 @@
 // Two faults of libsql that the driver hides: it binds NULL when memory is short, and repeats a get() that has failed.
 import { spawnSync } from 'node:child_process';
 import { expect, onTestFinished, test } from 'vitest';
-import { openDatabase } from '../../src/store/sqlite/driver.ts';
+import { openDatabase } from '../../src/core/store/sqlite/driver.ts';
 import { canShim, Shim } from './shim.ts';
 
-const DRIVER = new URL('../../src/store/sqlite/driver.ts', import.meta.url).href;
+const DRIVER = new URL('../../src/core/store/sqlite/driver.ts', import.meta.url).href;
 const BYTES = 1_100_000;
 /** Starts the plan itself, so that the allocations of its own start do not count. */
 const INSERTS = `import { writeFileSync } from 'node:fs';

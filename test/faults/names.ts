@@ -9,9 +9,9 @@ import { connect } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import dnsPacket, { type Answer } from 'dns-packet';
-import { Attempt } from '../../src/outbound/attempt.ts';
-import { lookupHost } from '../../src/outbound/lookup.ts';
-import { openSocket } from '../../src/outbound/socket.ts';
+import { Attempt } from '../../src/core/outbound/attempt.ts';
+import { lookupHost } from '../../src/core/outbound/lookup.ts';
+import { openSocket } from '../../src/core/outbound/socket.ts';
 import { tempFolder } from '../harness/folders.ts';
 import { until } from '../harness/wait.ts';
 

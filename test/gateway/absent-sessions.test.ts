@@ -1,8 +1,8 @@
 // Stored sessions whose clients never return: what they may take of the store, how they are named, and how they end.
 import { createConnection } from 'node:net';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { MessageQueue } from '../../src/queue/message-queue.ts';
-import type { Queue } from '../../src/queue/queue.ts';
+import { MessageQueue } from '../../src/core/queue/message-queue.ts';
+import type { Queue } from '../../src/core/queue/queue.ts';
 import { TestClient } from '../harness/client.ts';
 import { freePort } from '../harness/port.ts';
 import { until } from '../harness/wait.ts';

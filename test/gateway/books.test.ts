@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import mqtt from 'mqtt';
 import { expect, onTestFinished, test } from 'vitest';
-import type { BooksJson } from '../../src/admin/api/books.ts';
+import type { BooksJson } from '../../src/tools/admin/api/books.ts';
 import { tempFolder } from '../harness/folders.ts';
 import { testGateway } from '../harness/gateway.ts';
 import { peerOf } from '../harness/nng-gateway.ts';

@@ -1,11 +1,11 @@
 // Permissions for inbound bridge messages: `check` warns in advance; the log and the bridge state report denials.
 import { writeFileSync } from 'node:fs';
 import { afterEach, expect, it } from 'vitest';
-import { DRAFTS } from '../../src/cli/init/drafts.ts';
-import { loadConfig } from '../../src/config/load.ts';
 import { bridgeRights } from '../../src/gateway/bridge-rights.ts';
-import { build, Folder } from '../auth/support.ts';
-import { openRoom, type Room } from '../broker/room.ts';
+import { loadConfig } from '../../src/gateway/config/load.ts';
+import { DRAFTS } from '../../src/tools/cli/init/drafts.ts';
+import { build, Folder } from '../core/auth/support.ts';
+import { openRoom, type Room } from '../core/broker/room.ts';
 import { config as configOf } from '../harness/config-files.ts';
 
 let folder: Folder;

@@ -3,8 +3,8 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { connectAsync, type MqttClient } from 'mqtt';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { ask, type Reply } from '../admin/request.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
+import { ask, type Reply } from '../tools/admin/request.ts';
 
 const BASE = 'listeners.tcp { bind = "127.0.0.1:0" }\npersistence { enable = false }\n';
 let here: TestGateway;

@@ -1,11 +1,11 @@
 // Configured certificates: the relevant keys, logging, metrics and reloads.
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { Fields, Level } from '../../src/base/log/log.ts';
-import { Metrics } from '../../src/base/metrics.ts';
-import { checkCertificates, expiryWarnings } from '../../src/cli/doctor/certificates.ts';
-import { loadConfig } from '../../src/config/load.ts';
+import type { Fields, Level } from '../../src/core/base/log/log.ts';
+import { Metrics } from '../../src/core/base/metrics.ts';
 import { CERTIFICATE_METRICS, CertificateWatch, certificatesOf } from '../../src/gateway/certificates.ts';
+import { loadConfig } from '../../src/gateway/config/load.ts';
+import { checkCertificates, expiryWarnings } from '../../src/tools/cli/doctor/certificates.ts';
 import { Authority, hasOpenssl } from '../harness/certificates.ts';
 import { FakeClock } from '../harness/clock.ts';
 

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { setImmediate as endOfRound } from 'node:timers/promises';
 import { connectAsync, type IClientOptions, type MqttClient } from 'mqtt';
 import { expect, onTestFinished, test } from 'vitest';
-import { loadConfig } from '../../src/config/load.ts';
+import { loadConfig } from '../../src/gateway/config/load.ts';
 import { createGateway } from '../../src/gateway/gateway.ts';
 import { FakeClock } from '../harness/clock.ts';
 

@@ -2,7 +2,7 @@
 import path from 'node:path';
 import { connectAsync } from 'mqtt';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { Denials } from '../../src/base/log/denials.ts';
+import { Denials } from '../../src/core/base/log/denials.ts';
 import { tempFolder } from '../harness/folders.ts';
 import { testGateway } from '../harness/gateway.ts';
 import { freePort } from '../harness/port.ts';

@@ -1,8 +1,8 @@
 // What `ctl`, REST and the metrics say about work whose results are all denied.
 import mqtt from 'mqtt';
 import { expect, onTestFinished, test } from 'vitest';
-import { runCli } from '../../src/cli/cli.ts';
-import { dial } from '../../src/library/nng/nng.ts';
+import { runCli } from '../../src/tools/cli/cli.ts';
+import { dial } from '../../src/tools/library/nng/nng.ts';
 import { testGateway } from '../harness/gateway.ts';
 import { fakeIo } from '../harness/io.ts';
 import { HEAD } from '../harness/nng-gateway.ts';

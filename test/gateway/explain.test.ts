@@ -1,9 +1,9 @@
 // `ctl explain` for client ids and offline clients.
 import { afterEach, expect, it } from 'vitest';
-import type { Config } from '../../src/config/config.ts';
-import { explainer } from '../../src/gateway/manage/explain.ts';
-import { build, Folder, line7 } from '../auth/support.ts';
-import { openRoom, type Room } from '../broker/room.ts';
+import type { Config } from '../../src/gateway/config/config.ts';
+import { explainer } from '../../src/gateway/web/explain.ts';
+import { build, Folder, line7 } from '../core/auth/support.ts';
+import { openRoom, type Room } from '../core/broker/room.ts';
 
 let room: Room;
 let folder: Folder;

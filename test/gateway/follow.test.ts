@@ -2,9 +2,9 @@
 import { Command } from 'commander';
 import mqtt, { type MqttClient } from 'mqtt';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import type { DropJson } from '../../src/admin/api/drops.ts';
-import type { PathJson } from '../../src/admin/api/follow.ts';
-import { registerCtl } from '../../src/cli/ctl/ctl.ts';
+import type { DropJson } from '../../src/tools/admin/api/drops.ts';
+import type { PathJson } from '../../src/tools/admin/api/follow.ts';
+import { registerCtl } from '../../src/tools/cli/ctl/ctl.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
 import { fakeIo } from '../harness/io.ts';
 import { HEAD, peerOf } from '../harness/nng-gateway.ts';

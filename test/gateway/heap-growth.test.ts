@@ -2,7 +2,7 @@
 import { channel } from 'node:diagnostics_channel';
 import { readFileSync } from 'node:fs';
 import { afterEach, expect, test, vi } from 'vitest';
-import { LARGE_MESSAGES } from '../../src/base/bytes/partial-message.ts';
+import { LARGE_MESSAGES } from '../../src/core/base/bytes/partial-message.ts';
 import { fullSpeed, thrift } from '../../src/gateway/tidy.ts';
 
 const engine = vi.hoisted(() => ({ percent: 100, cpuMs: 0, busy: 0, usedMb: 0 }));
@@ -12,7 +12,7 @@ vi.mock('node:v8', () => ({
     engine.percent = Number(/^--heap-growing-percent=(\d+)$/.exec(flag)?.[1] ?? engine.percent);
   },
 }));
-vi.mock('../../src/base/clock.ts', () => ({ processCpuMs: () => engine.cpuMs }));
+vi.mock('../../src/core/base/clock.ts', () => ({ processCpuMs: () => engine.cpuMs }));
 vi.mock('node:perf_hooks', () => ({ performance: { eventLoopUtilization: () => ({ utilization: engine.busy }) } }));
 afterEach(() => void vi.useRealTimers());
 

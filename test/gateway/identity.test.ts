@@ -13,7 +13,7 @@ import {
 import path from 'node:path';
 import mqtt, { type IClientOptions, type MqttClient } from 'mqtt';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { Folder, line7 } from '../auth/support.ts';
+import { Folder, line7 } from '../core/auth/support.ts';
 import { Authority, hasOpenssl } from '../harness/certificates.ts';
 import { gatewayProgram, KillGateway, type Program } from '../harness/kill-gateway.ts';
 import { freePort } from '../harness/port.ts';

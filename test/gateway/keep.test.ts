@@ -4,10 +4,10 @@
 import { existsSync, mkdirSync, readFileSync, statSync } from 'node:fs';
 import path from 'node:path';
 import { afterEach, expect, test } from 'vitest';
-import { systemClock } from '../../src/base/clock.ts';
-import type { Loaded } from '../../src/config/config.ts';
-import { valueAt } from '../../src/config/keep.ts';
-import { loadConfig } from '../../src/config/load.ts';
+import { systemClock } from '../../src/core/base/clock.ts';
+import type { Loaded } from '../../src/gateway/config/config.ts';
+import { valueAt } from '../../src/gateway/config/keep.ts';
+import { loadConfig } from '../../src/gateway/config/load.ts';
 import { createGateway, type Gateway } from '../../src/gateway/gateway.ts';
 import { tempFolder } from '../harness/folders.ts';
 

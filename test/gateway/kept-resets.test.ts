@@ -1,10 +1,10 @@
 // A key that is kept inside a removed block brings back the block of the files, but never users or other servers.
 import { mkdirSync } from 'node:fs';
 import { expect, onTestFinished, test } from 'vitest';
-import { SiteChange } from '../../src/cli/sites/change.ts';
-import { readKept } from '../../src/config/keep.ts';
-import { keptDigest } from '../../src/config/kept-digest.ts';
-import type { Problem } from '../../src/config/problem.ts';
+import { SiteChange } from '../../src/features/sites/cli/change.ts';
+import { readKept } from '../../src/gateway/config/keep.ts';
+import { keptDigest } from '../../src/gateway/config/kept-digest.ts';
+import type { Problem } from '../../src/gateway/config/problem.ts';
 import { Site } from './site.ts';
 
 const BASE =

@@ -1,8 +1,8 @@
 // The order of prepare, commit, abort and stop, with parts that only record their calls.
 import { expect, test } from 'vitest';
-import { ResumedClock } from '../../src/base/clock.ts';
-import { nullLog } from '../../src/base/log/log.ts';
-import { loadConfig } from '../../src/config/load.ts';
+import { ResumedClock } from '../../src/core/base/clock.ts';
+import { nullLog } from '../../src/core/base/log/log.ts';
+import { loadConfig } from '../../src/gateway/config/load.ts';
 import { CommitError, Lifecycle, type Part } from '../../src/gateway/lifecycle.ts';
 import { FakeClock } from '../harness/clock.ts';
 

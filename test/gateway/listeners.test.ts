@@ -2,7 +2,7 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { testGateway } from '../harness/gateway.ts';
 
-vi.mock('../../src/outbound/lookup.ts', () => ({ lookupHost: async () => ['127.0.0.1'] }));
+vi.mock('../../src/core/outbound/lookup.ts', () => ({ lookupHost: async () => ['127.0.0.1'] }));
 
 test.each([
   ['127.0.0.1', false],

@@ -1,7 +1,7 @@
 // What the gateway says when it is short of processor time.
 import { expect, test } from 'vitest';
-import { Turn } from '../../src/base/flow/turn.ts';
-import { Metrics } from '../../src/base/metrics.ts';
+import { Turn } from '../../src/core/base/flow/turn.ts';
+import { Metrics } from '../../src/core/base/metrics.ts';
 import { LoadPart } from '../../src/gateway/load.ts';
 import { FakeClock } from '../harness/clock.ts';
 

@@ -1,6 +1,6 @@
 // From the configuration to the options of each stage: src/gateway/options.ts.
 import { expect, it } from 'vitest';
-import { loadConfig } from '../../src/config/load.ts';
+import { loadConfig } from '../../src/gateway/config/load.ts';
 import { sessionLimits } from '../../src/gateway/options.ts';
 
 it('a CONNECT with the longest client id that MQTT can carry is not too large [MQTT-3.1.3-5]', () => {

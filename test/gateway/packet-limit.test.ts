@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { connectAsync } from 'mqtt';
 import { expect, onTestFinished, test } from 'vitest';
-import { CONNACK } from '../../src/mqtt/packet-type.ts';
-import { mergeConnacks } from '../../src/proxy/topics/greeting.ts';
+import { CONNACK } from '../../src/core/mqtt/packet-type.ts';
+import { mergeConnacks } from '../../src/features/proxy/topics/greeting.ts';
 import { testGateway } from '../harness/gateway.ts';
 
 test.each([

@@ -1,9 +1,9 @@
 // Random pairs of configurations A and B, and what clients see of a gateway that goes from one to the other. Used by
 // pairs.test.ts. Single values are drawn from the schema, so a new key of these sections takes part by itself.
 
-import type { ConfigKey } from '../../src/admin/admin.ts';
-import { loadConfig } from '../../src/config/load.ts';
-import { configKeys } from '../../src/gateway/manage/keys.ts';
+import { loadConfig } from '../../src/gateway/config/load.ts';
+import { configKeys } from '../../src/gateway/edits/keys.ts';
+import type { ConfigKey } from '../../src/tools/admin/admin.ts';
 import type { TestClient } from '../harness/client.ts';
 import { Random } from '../harness/random.ts';
 import { HELLO, RawSp } from '../harness/raw-sp.ts';

@@ -2,7 +2,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { runCli } from '../../src/cli/cli.ts';
+import { runCli } from '../../src/tools/cli/cli.ts';
 import { FakeClock } from '../harness/clock.ts';
 import { fakeIo } from '../harness/io.ts';
 import { Site } from './site.ts';

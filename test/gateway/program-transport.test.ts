@@ -3,7 +3,7 @@
 import net from 'node:net';
 import { Duplex } from 'node:stream';
 import { afterEach, expect, test } from 'vitest';
-import { createGateway, type EmbeddedGateway } from '../../src/library/library.ts';
+import { createGateway, type EmbeddedGateway } from '../../src/tools/library/library.ts';
 
 const gateways: EmbeddedGateway[] = [];
 afterEach(async () => {

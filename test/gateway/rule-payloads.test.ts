@@ -1,7 +1,7 @@
-// One table of awkward payloads through every kind of rule. addons/tables runs it through every database.
+// One table of awkward payloads through every kind of rule. features/tables runs it through every database.
 import { connectAsync } from 'mqtt';
 import { expect, it, onTestFinished } from 'vitest';
-import { AWKWARD, BROKEN, earlierOf, GONE, LAST_VALUES, READING } from '../addons/rules/awkward.ts';
+import { AWKWARD, BROKEN, earlierOf, GONE, LAST_VALUES, READING } from '../features/rules/awkward.ts';
 import { FakeClock } from '../harness/clock.ts';
 import { testGateway } from '../harness/gateway.ts';
 import { until } from '../harness/wait.ts';

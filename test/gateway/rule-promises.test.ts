@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { connectAsync } from 'mqtt';
 import { expect, onTestFinished, test } from 'vitest';
-import { booksOf } from '../../src/admin/api/books.ts';
+import { booksOf } from '../../src/tools/admin/api/books.ts';
 import { gatewayProgram, KillGateway, losingDisk } from '../harness/kill-gateway.ts';
 import { Plant } from '../harness/plant.ts';
 import { until } from '../harness/wait.ts';

@@ -1,8 +1,8 @@
 // `each` and `silent_for` in a whole gateway on the fake clock, with a disk that can fail and outlasts a crash.
 import { expect, test } from 'vitest';
-import { booksOf } from '../../src/admin/api/books.ts';
-import type { Will } from '../../src/mqtt/packet.ts';
-import { QUOTA_EXCEEDED } from '../../src/mqtt/reason.ts';
+import type { Will } from '../../src/core/mqtt/packet.ts';
+import { QUOTA_EXCEEDED } from '../../src/core/mqtt/reason.ts';
+import { booksOf } from '../../src/tools/admin/api/books.ts';
 import { Plant, upTo } from '../harness/plant.ts';
 import { until } from '../harness/wait.ts';
 import type { Device } from '../search/model/flows/device.ts';

@@ -1,9 +1,9 @@
 // Rules with `every` and `for`, and shifts, in a whole gateway. test/search/windows/held.ts adds the crashes.
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { ShiftCalendar } from '../../src/addons/rules/windows/shifts.ts';
-import { DRAFTS } from '../../src/cli/init/drafts.ts';
-import { readRule, ruleDocument } from '../../src/config/documents.ts';
-import type { Tree } from '../../src/config/tree.ts';
+import { ShiftCalendar } from '../../src/features/rules/windows/shifts.ts';
+import { readRule, ruleDocument } from '../../src/gateway/config/documents.ts';
+import type { Tree } from '../../src/gateway/config/tree.ts';
+import { DRAFTS } from '../../src/tools/cli/init/drafts.ts';
 import { Plant } from '../harness/plant.ts';
 
 const EVERY = 'from = "line/+/+", every = 10s, to = "out/{1}"';

@@ -1,8 +1,8 @@
 // Windows and throttles in a whole gateway on the fake clock, with a disk that can fail and outlasts a crash.
 // test/search/windows draws many more such stories.
 import { describe, expect, test } from 'vitest';
-import { booksOf } from '../../src/admin/api/books.ts';
-import { QUOTA_EXCEEDED } from '../../src/mqtt/reason.ts';
+import { QUOTA_EXCEEDED } from '../../src/core/mqtt/reason.ts';
+import { booksOf } from '../../src/tools/admin/api/books.ts';
 import { Plant, upTo } from '../harness/plant.ts';
 import { Device, type Outgoing } from '../search/model/flows/device.ts';
 

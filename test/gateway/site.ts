@@ -1,12 +1,12 @@
 // A folder with a configuration and a store, and a gateway on it that can be reloaded and restarted.
 import { rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import type { Caution, ChangeResult } from '../../src/admin/admin.ts';
-import { type Clock, systemClock } from '../../src/base/clock.ts';
-import type { Fields } from '../../src/base/log/log.ts';
-import type { Loaded } from '../../src/config/config.ts';
-import { loadConfig } from '../../src/config/load.ts';
+import { type Clock, systemClock } from '../../src/core/base/clock.ts';
+import type { Fields } from '../../src/core/base/log/log.ts';
+import type { Loaded } from '../../src/gateway/config/config.ts';
+import { loadConfig } from '../../src/gateway/config/load.ts';
 import { Gateway } from '../../src/gateway/gateway.ts';
+import type { Caution, ChangeResult } from '../../src/tools/admin/admin.ts';
 import { TestClient } from '../harness/client.ts';
 import { tempFolder } from '../harness/folders.ts';
 

@@ -1,7 +1,7 @@
 // The limits of broker.profile = small.
 import { connectAsync } from 'mqtt';
 import { expect, onTestFinished, test } from 'vitest';
-import { loadConfig } from '../../src/config/load.ts';
+import { loadConfig } from '../../src/gateway/config/load.ts';
 import { sessionLimits } from '../../src/gateway/options.ts';
 import { testGateway } from '../harness/gateway.ts';
 import { untilCount } from '../harness/wait.ts';

@@ -3,8 +3,8 @@
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { afterEach, expect, test } from 'vitest';
-import { encodeConnect } from '../../src/mqtt/codec/connect.ts';
-import { CONNECT } from '../../src/mqtt/packet-type.ts';
+import { encodeConnect } from '../../src/core/mqtt/codec/connect.ts';
+import { CONNECT } from '../../src/core/mqtt/packet-type.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
 
 const PINGREQ = Buffer.from([0xc0, 0]);

@@ -1,10 +1,10 @@
 // The store's status as shown by REST, the console and `ctl store`.
 import { rmSync, writeFileSync } from 'node:fs';
 import { afterEach, expect, test } from 'vitest';
-import type { PersistenceConfig } from '../../src/config/config.ts';
-import { storeView } from '../../src/gateway/manage/store-view.ts';
-import { SQLITE_IOERR } from '../../src/store/sqlite/driver.ts';
-import type { Journal } from '../../src/store/store.ts';
+import { SQLITE_IOERR } from '../../src/core/store/sqlite/driver.ts';
+import type { Journal } from '../../src/core/store/store.ts';
+import type { PersistenceConfig } from '../../src/gateway/config/config.ts';
+import { storeView } from '../../src/gateway/web/store-view.ts';
 import { faultyWriter, message, settled, storePath, testJournal } from '../harness/journal.ts';
 
 const open: Journal[] = [];

@@ -1,7 +1,7 @@
 // Stored sessions follow the configuration in the same way after a reload and after a restart.
 import { renameSync } from 'node:fs';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { PBKDF2 } from '../../src/formats/hash-formats.ts';
+import { PBKDF2 } from '../../src/core/credentials/hash-formats.ts';
 import { Site } from './site.ts';
 
 const BASE = 'persistence.path = "{dir}/site.db"\nlisteners.tcp.bind = "127.0.0.1:0"\n';

@@ -3,9 +3,9 @@ import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import path from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { loadConfig } from '../../src/config/load.ts';
-import { installationWarnings } from '../../src/gateway/manage/installation.ts';
-import { zoneProblem } from '../../src/gateway/optional/time-zone.ts';
+import { zoneProblem } from '../../src/features/rules/part/time-zone.ts';
+import { loadConfig } from '../../src/gateway/config/load.ts';
+import { installationWarnings } from '../../src/gateway/installation/installation.ts';
 import { testGateway } from '../harness/gateway.ts';
 
 const ZONES = '/usr/share/zoneinfo';
@@ -49,7 +49,7 @@ it.each([
 });
 
 it.skipIf(!existsSync(ZONES) || !canMount)('notices a zone that is mounted after the start (needs unshare)', () => {
-  const source = path.join(import.meta.dirname, '../../src/gateway/optional/time-zone.ts');
+  const source = path.join(import.meta.dirname, '../../src/features/rules/part/time-zone.ts');
   const script = `const cache = new (await import('${source}')).ZoneProblemCache(() => {});
     console.log(cache.get());
     (await import('node:child_process')).execSync('mount --bind ${ZONES}/Asia/Kathmandu /etc/localtime');

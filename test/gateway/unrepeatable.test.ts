@@ -1,6 +1,6 @@
 // A process that feeds a `sub` bridge cannot send a frame again, so a full queue costs only its own copy.
 import { expect, onTestFinished, test } from 'vitest';
-import { dial } from '../../src/library/nng/nng.ts';
+import { dial } from '../../src/tools/library/nng/nng.ts';
 import { until } from '../harness/wait.ts';
 import { Site } from './site.ts';
 

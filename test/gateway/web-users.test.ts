@@ -5,10 +5,10 @@ import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { connect } from 'node:tls';
 import { afterEach, describe, expect, test } from 'vitest';
-import { ARGON2ID, PBKDF2 } from '../../src/formats/hash-formats.ts';
-import { ask, type Reply } from '../admin/request.ts';
+import { ARGON2ID, PBKDF2 } from '../../src/core/credentials/hash-formats.ts';
 import { Authority, hasOpenssl } from '../harness/certificates.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
+import { ask, type Reply } from '../tools/admin/request.ts';
 
 const BASE = 'listeners.tcp { bind = "127.0.0.1:0" }\npersistence { enable = false }\n';
 let gateway: TestGateway | null = null;

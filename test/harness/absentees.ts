@@ -1,5 +1,5 @@
 // Absentees for a broker under test whose listeners and realms never change.
-import type { Absentees } from '../../src/auth/auth.ts';
+import type { Absentees } from '../../src/core/auth/auth.ts';
 
 export function absenteesOf(access: Absentees['access']): Absentees {
   return {

@@ -14,11 +14,11 @@ import type {
   UnsubscribePacket,
   Version,
   Will,
-} from '../../src/mqtt/packet.ts';
-import * as types from '../../src/mqtt/packet-type.ts';
-import { PROPERTIES, type Properties, type PropertyRow, WILL } from '../../src/mqtt/property.ts';
-import { isReasonCode } from '../../src/mqtt/reason.ts';
-import { isShared, isTopicName } from '../../src/mqtt/topic.ts';
+} from '../../src/core/mqtt/packet.ts';
+import * as types from '../../src/core/mqtt/packet-type.ts';
+import { PROPERTIES, type Properties, type PropertyRow, WILL } from '../../src/core/mqtt/property.ts';
+import { isReasonCode } from '../../src/core/mqtt/reason.ts';
+import { isShared, isTopicName } from '../../src/core/mqtt/topic.ts';
 import type { AnyPacket, PublishPacket } from './packets.ts';
 
 const { version, qos, flag, byte, uint16, uint32 } = {

@@ -1,7 +1,7 @@
 // Batches for tests: from messages, and from raw records.
 import { deflateSync } from 'node:zlib';
-import { BatchEncoder, type BatchedMessage } from '../../src/mqtt/codec/batch.ts';
-import { varintBytes, writeVarint } from '../../src/mqtt/varint.ts';
+import { BatchEncoder, type BatchedMessage } from '../../src/core/mqtt/codec/batch.ts';
+import { varintBytes, writeVarint } from '../../src/core/mqtt/varint.ts';
 
 export const STREAM = '0123456789abcdef';
 

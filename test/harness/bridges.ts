@@ -1,8 +1,8 @@
 // NNG bridges for tests: options with defaults, a supervisor over a stub broker, SP peers on the in-process transport.
-import { type Clock, systemClock } from '../../src/base/clock.ts';
-import { Turn } from '../../src/base/flow/turn.ts';
-import type { Log } from '../../src/base/log/log.ts';
-import { Metrics } from '../../src/base/metrics.ts';
+import { type Clock, systemClock } from '../../src/core/base/clock.ts';
+import { Turn } from '../../src/core/base/flow/turn.ts';
+import type { Log } from '../../src/core/base/log/log.ts';
+import { Metrics } from '../../src/core/base/metrics.ts';
 import type {
   BridgeOptions,
   ForwardOptions,
@@ -10,15 +10,15 @@ import type {
   PubBridgeOptions,
   SubBridgeOptions,
   SubscriptionOptions,
-} from '../../src/bridge/bridge.ts';
-import { BootClock } from '../../src/broker/boot-clock.ts';
-import { JournalTables } from '../../src/broker/tables.ts';
-import { matches } from '../../src/mqtt/topic.ts';
-import { QueueRegistry } from '../../src/queue/queues.ts';
-import type { Protocol, SpOptions, SpSocket } from '../../src/sp/sp.ts';
-import { memoryJournal } from '../../src/store/memory.ts';
-import type { QueueStore } from '../../src/store/store.ts';
-import { MemoryNetwork } from '../../src/transport/memory.ts';
+} from '../../src/core/bridge/bridge.ts';
+import { BootClock } from '../../src/core/broker/boot-clock.ts';
+import { JournalTables } from '../../src/core/broker/tables.ts';
+import { matches } from '../../src/core/mqtt/topic.ts';
+import { QueueRegistry } from '../../src/core/queue/queues.ts';
+import type { Protocol, SpOptions, SpSocket } from '../../src/core/sp/sp.ts';
+import { memoryJournal } from '../../src/core/store/memory.ts';
+import type { QueueStore } from '../../src/core/store/store.ts';
+import { MemoryNetwork } from '../../src/core/transport/memory.ts';
 import { SP_DEFAULTS, testDriver, Watch } from './sp-sockets.ts';
 import { StubBroker } from './stub-broker.ts';
 import { TestSupervisor } from './supervisor.ts';

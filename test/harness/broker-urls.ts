@@ -1,5 +1,5 @@
 // MQTT broker URLs: valid ones with their targets, and invalid ones. Configuration and dialling must agree on them.
-import type { BrokerUrl } from '../../src/base/net/broker-url.ts';
+import type { BrokerUrl } from '../../src/core/base/net/broker-url.ts';
 
 const to = (kind: BrokerUrl['kind'], host: string, port: number): BrokerUrl => ({ kind, host, port });
 

@@ -8,8 +8,8 @@ import os from 'node:os';
 import path from 'node:path';
 import { type Browser, type BrowserContextOptions, chromium, type Page, type Request } from 'playwright-core';
 import { expect } from 'vitest';
-import { allRoutes } from '../../src/admin/api/routes.ts';
-import { loadPages } from '../../src/admin/http/pages.ts';
+import { allRoutes } from '../../src/tools/admin/api/routes.ts';
+import { loadPages } from '../../src/tools/admin/http/pages.ts';
 
 const PROGRAM = '/usr/bin/chromium';
 

@@ -1,9 +1,9 @@
 // Carriers for the transport contract: a listener and a dialler of one kind, pairs in the order they were accepted.
-// Used by test/transport/*.test.ts and by other tests that need real connected pairs.
+// Used by test/core/transport/*.test.ts and by other tests that need real connected pairs.
 
-import type { DialOptions } from '../../src/transport/dial.ts';
-import { dial } from '../../src/transport/dial.ts';
-import type { Bound, Connection, DialTarget, Listener, ListenerOptions } from '../../src/transport/transport.ts';
+import type { DialOptions } from '../../src/core/transport/dial.ts';
+import { dial } from '../../src/core/transport/dial.ts';
+import type { Bound, Connection, DialTarget, Listener, ListenerOptions } from '../../src/core/transport/transport.ts';
 import type { Carrier } from '../contract/transport.ts';
 
 /** Accepted connections in order of arrival, and refused ones. */

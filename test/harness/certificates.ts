@@ -3,7 +3,7 @@
 import { execFileSync } from 'node:child_process';
 import { appendFileSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { TlsClientOptions, TlsServerOptions } from '../../src/transport/transport.ts';
+import type { TlsClientOptions, TlsServerOptions } from '../../src/core/transport/transport.ts';
 import { tempFolder } from './folders.ts';
 
 export interface KeyPair {

@@ -1,6 +1,6 @@
 // A fake clock that only moves with advance(). Used wherever a unit takes a Clock. Timers fire in order of due time,
 // ties in the order they were set.
-import type { Boot, Clock, Timer } from '../../src/base/clock.ts';
+import type { Boot, Clock, Timer } from '../../src/core/base/clock.ts';
 
 interface Pending {
   atMs: number;

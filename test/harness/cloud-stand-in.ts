@@ -2,14 +2,14 @@
 // documents say about quotas and refusals (docs/guides/cloud.md), and prove nothing beyond those documents.
 import { createHmac } from 'node:crypto';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
-import { encodeAck } from '../../src/mqtt/codec/ack.ts';
-import { PacketCutter } from '../../src/mqtt/codec/cutter.ts';
-import { decodePacket, encodePacket } from '../../src/mqtt/codec/packet.ts';
-import { decodePublish, encodePublish, newScan } from '../../src/mqtt/codec/publish.ts';
-import { Publication } from '../../src/mqtt/message.ts';
-import type { ConnectPacket, ControlPacket } from '../../src/mqtt/packet.ts';
-import * as type from '../../src/mqtt/packet-type.ts';
-import type { Properties } from '../../src/mqtt/property.ts';
+import { encodeAck } from '../../src/core/mqtt/codec/ack.ts';
+import { PacketCutter } from '../../src/core/mqtt/codec/cutter.ts';
+import { decodePacket, encodePacket } from '../../src/core/mqtt/codec/packet.ts';
+import { decodePublish, encodePublish, newScan } from '../../src/core/mqtt/codec/publish.ts';
+import { Publication } from '../../src/core/mqtt/message.ts';
+import type { ConnectPacket, ControlPacket } from '../../src/core/mqtt/packet.ts';
+import * as type from '../../src/core/mqtt/packet-type.ts';
+import type { Properties } from '../../src/core/mqtt/property.ts';
 import { CLIENT } from './stub-broker.ts';
 
 export interface Service {

@@ -1,9 +1,9 @@
 // Writes configuration files to a folder and loads them, for tests of config/ and of the commands that use it.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Config, Loaded, Problem } from '../../src/config/config.ts';
-import { loadConfig } from '../../src/config/load.ts';
-import { ConfigError } from '../../src/config/problem.ts';
+import type { Config, Loaded, Problem } from '../../src/gateway/config/config.ts';
+import { loadConfig } from '../../src/gateway/config/load.ts';
+import { ConfigError } from '../../src/gateway/config/problem.ts';
 import { tempFolder } from './folders.ts';
 
 export interface Given {

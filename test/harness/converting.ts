@@ -1,8 +1,8 @@
 // Runs `tidegate convert` in a temporary folder and captures exit code, output and diagnostics. For import tests.
 import { Writable } from 'node:stream';
-import { type ConvertOptions, convert } from '../../src/cli/convert.ts';
-import type { Loaded } from '../../src/config/config.ts';
-import { loadConfig } from '../../src/config/load.ts';
+import type { Loaded } from '../../src/gateway/config/config.ts';
+import { loadConfig } from '../../src/gateway/config/load.ts';
+import { type ConvertOptions, convert } from '../../src/tools/cli/convert.ts';
 import { tempFolder } from './folders.ts';
 
 class Sink extends Writable {

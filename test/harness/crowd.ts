@@ -1,7 +1,7 @@
 // Large numbers of lightweight MQTT clients on real sockets: each connects, sends one message to itself and
-// disconnects. Used by test/proxy/crowd.test.ts.
+// disconnects. Used by test/features/proxy/crowd.test.ts.
 import { connect, type Socket } from 'node:net';
-import { encodePublish } from '../../src/mqtt/codec/publish.ts';
+import { encodePublish } from '../../src/core/mqtt/codec/publish.ts';
 import { connectBytes } from './proxy-parts.ts';
 
 /** Connections opened in parallel; more would only queue in the kernel. */

@@ -2,9 +2,9 @@
 // code written in it ("die": its thread ends; "late": it ends right after the commit; "hang": it waits). Bundled into
 // the writer in place of store/sqlite/driver.ts by faultyWriter() to simulate a full disk or an I/O error.
 import { existsSync, readFileSync } from 'node:fs';
-import { type Database, openDatabase as open, SqliteError } from '../../src/store/sqlite/driver.ts';
+import { type Database, openDatabase as open, SqliteError } from '../../src/core/store/sqlite/driver.ts';
 
-export * from '../../src/store/sqlite/driver.ts';
+export * from '../../src/core/store/sqlite/driver.ts';
 
 const PAUSE = new Int32Array(new SharedArrayBuffer(4));
 

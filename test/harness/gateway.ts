@@ -2,10 +2,10 @@
 // broker. stop() undoes everything; `messages` are the log lines so far.
 import { rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { type Clock, systemClock } from '../../src/base/clock.ts';
-import type { Fields, Level } from '../../src/base/log/log.ts';
-import type { MsgId } from '../../src/base/log/messages.ts';
-import { loadConfig } from '../../src/config/load.ts';
+import { type Clock, systemClock } from '../../src/core/base/clock.ts';
+import type { Fields, Level } from '../../src/core/base/log/log.ts';
+import type { MsgId } from '../../src/core/base/log/messages.ts';
+import { loadConfig } from '../../src/gateway/config/load.ts';
 import { createGateway, type Gateway } from '../../src/gateway/gateway.ts';
 import { tempFolder } from './folders.ts';
 

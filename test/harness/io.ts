@@ -1,6 +1,6 @@
 // Streams for a command under test: output is captured as text, input comes from a string.
 import { PassThrough, Readable, Writable } from 'node:stream';
-import type { Io } from '../../src/cli/command.ts';
+import type { Io } from '../../src/tools/cli/command.ts';
 import { Conditions } from './wait.ts';
 
 /** A Writable that captures its data and can be waited on. */

@@ -5,16 +5,16 @@ import { copyFileSync, existsSync, mkdirSync, renameSync, writeFileSync } from '
 import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { type BuildOptions, build, buildSync, type PluginBuild } from 'esbuild';
-import { type Clock, systemClock } from '../../src/base/clock.ts';
-import type { MsgId } from '../../src/base/log/messages.ts';
-import { Metrics } from '../../src/base/metrics.ts';
-import { Hold, Message, type Origin } from '../../src/mqtt/message.ts';
-import type { Qos } from '../../src/mqtt/packet.ts';
-import type { Properties } from '../../src/mqtt/property.ts';
-import { storedSize } from '../../src/mqtt/queued.ts';
-import { SESSION } from '../../src/store/format/records.ts';
-import type { JournalOptions } from '../../src/store/journal/options.ts';
-import { sqliteJournal } from '../../src/store/sqlite/sqlite.ts';
+import { type Clock, systemClock } from '../../src/core/base/clock.ts';
+import type { MsgId } from '../../src/core/base/log/messages.ts';
+import { Metrics } from '../../src/core/base/metrics.ts';
+import { Hold, Message, type Origin } from '../../src/core/mqtt/message.ts';
+import type { Qos } from '../../src/core/mqtt/packet.ts';
+import type { Properties } from '../../src/core/mqtt/property.ts';
+import { storedSize } from '../../src/core/mqtt/queued.ts';
+import { SESSION } from '../../src/core/store/format/records.ts';
+import type { JournalOptions } from '../../src/core/store/journal/options.ts';
+import { sqliteJournal } from '../../src/core/store/sqlite/sqlite.ts';
 import type {
   Journal,
   QueuedState,
@@ -24,7 +24,7 @@ import type {
   StoredMessage,
   StoredSession,
   StoredSubscription,
-} from '../../src/store/store.ts';
+} from '../../src/core/store/store.ts';
 import type { FakeClock } from './clock.ts';
 import { tempFolder } from './folders.ts';
 
@@ -38,7 +38,7 @@ const BUNDLE = {
   write: false,
 } as const satisfies BuildOptions;
 
-const WRITER = resolve(import.meta.dirname, '../../src/store/sqlite/worker.ts');
+const WRITER = resolve(import.meta.dirname, '../../src/core/store/sqlite/worker.ts');
 
 /**
  * Writes a bundle inside the project, so that it finds libsql. It is named by its content, so repeated builds share one

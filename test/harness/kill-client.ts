@@ -2,12 +2,12 @@
 // publishes numbered messages, acknowledges deliveries and reconnects on request. As a receiver it follows MQTT: a
 // QoS 2 Packet Identifier counts once until its PUBREL (MQTT 5.0 section 4.3.3).
 import net from 'node:net';
-import { newFrame } from '../../src/mqtt/codec/codec.ts';
-import { readFrame } from '../../src/mqtt/codec/frame.ts';
-import { decodePacket, encodePacket } from '../../src/mqtt/codec/packet.ts';
-import { decodePublish, encodePublish, newScan } from '../../src/mqtt/codec/publish.ts';
-import { Publication } from '../../src/mqtt/message.ts';
-import type { AckPacket, Qos, SubackPacket, Version } from '../../src/mqtt/packet.ts';
+import { newFrame } from '../../src/core/mqtt/codec/codec.ts';
+import { readFrame } from '../../src/core/mqtt/codec/frame.ts';
+import { decodePacket, encodePacket } from '../../src/core/mqtt/codec/packet.ts';
+import { decodePublish, encodePublish, newScan } from '../../src/core/mqtt/codec/publish.ts';
+import { Publication } from '../../src/core/mqtt/message.ts';
+import type { AckPacket, Qos, SubackPacket, Version } from '../../src/core/mqtt/packet.ts';
 import {
   CONNACK,
   CONNECT,
@@ -21,8 +21,8 @@ import {
   PUBREL,
   SUBACK,
   SUBSCRIBE,
-} from '../../src/mqtt/packet-type.ts';
-import { QUOTA_EXCEEDED, SERVER_SHUTTING_DOWN } from '../../src/mqtt/reason.ts';
+} from '../../src/core/mqtt/packet-type.ts';
+import { QUOTA_EXCEEDED, SERVER_SHUTTING_DOWN } from '../../src/core/mqtt/reason.ts';
 import { Conditions } from './wait.ts';
 
 export interface KillClientOptions {

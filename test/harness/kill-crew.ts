@@ -7,7 +7,7 @@
 //   up/#     one publisher to an MQTT bridge with a spool
 //   nng/#    one publisher to an NNG bridge with a spool, whose peer connects only during settle()
 import path from 'node:path';
-import type { Qos } from '../../src/mqtt/packet.ts';
+import type { Qos } from '../../src/core/mqtt/packet.ts';
 import { KillClient, type KillClientOptions, type Received, SLOW_MS } from './kill-client.ts';
 import type { KillGateway } from './kill-gateway.ts';
 import type { KillRemote } from './kill-remote.ts';

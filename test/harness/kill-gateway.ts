@@ -1,5 +1,6 @@
 // A gateway in a child process that can be killed and restarted on the same files. Used by test/e2e/kill.test.ts. It is
 // bundled once from the current sources, so a concurrent build cannot change it during a test.
+
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
@@ -7,6 +8,7 @@ import path from 'node:path';
 import { type BuildOptions, build } from 'esbuild';
 import { type Built, built, builtOnce } from './built-once.ts';
 import { tempFolder } from './folders.ts';
+import { sourceIn } from './sources.ts';
 
 const ROOT = path.resolve(import.meta.dirname, '../..');
 const BANNER =
@@ -39,20 +41,17 @@ function programIn({ folder, remove }: Built): Program {
 }
 
 async function bundle(root: string, folder: string, more: BuildOptions = {}): Promise<void> {
-  // Older trees have them elsewhere or not at all.
-  const workers = ['addons/archive', 'archive', 'addons/tables', 'cli/backup'].map(
-    (at) => `${root}/src/${at}/worker.ts`,
-  );
+  // Older trees lack some of them.
+  const workers = ['recording', 'tables', 'backup'].map((name) => sourceIn(root, `features/${name}/worker.ts`));
   const threads = Object.fromEntries(
     workers.filter(existsSync).map((file) => [`${path.basename(path.dirname(file))}-worker`, file]),
   );
-  const store = existsSync(path.join(root, 'src/store/sqlite')) ? 'src/store/sqlite' : 'src/store';
   await build({
     ...more,
     entryPoints: {
       ...(more.entryPoints as Record<string, string>),
       main: path.join(root, 'src/main.ts'),
-      worker: path.join(root, store, 'worker.ts'),
+      worker: sourceIn(root, 'core/store/sqlite/worker.ts'),
       ...threads,
     },
     outdir: folder,

@@ -1,12 +1,21 @@
 // A fake remote broker for a bridge: accepts MQTT 3.1.1 publishes at QoS 1, acknowledges them after a delay and records
 // them in order. Used by kill-crew.ts. It outlives gateway kills and can cut the bridge's connection on request.
 import net from 'node:net';
-import { newFrame } from '../../src/mqtt/codec/codec.ts';
-import { readFrame } from '../../src/mqtt/codec/frame.ts';
-import { decodePacket, encodePacket } from '../../src/mqtt/codec/packet.ts';
-import { decodePublish, newScan } from '../../src/mqtt/codec/publish.ts';
-import { Publication } from '../../src/mqtt/message.ts';
-import { CONNACK, CONNECT, PINGREQ, PINGRESP, PUBACK, PUBLISH, SUBACK, SUBSCRIBE } from '../../src/mqtt/packet-type.ts';
+import { newFrame } from '../../src/core/mqtt/codec/codec.ts';
+import { readFrame } from '../../src/core/mqtt/codec/frame.ts';
+import { decodePacket, encodePacket } from '../../src/core/mqtt/codec/packet.ts';
+import { decodePublish, newScan } from '../../src/core/mqtt/codec/publish.ts';
+import { Publication } from '../../src/core/mqtt/message.ts';
+import {
+  CONNACK,
+  CONNECT,
+  PINGREQ,
+  PINGRESP,
+  PUBACK,
+  PUBLISH,
+  SUBACK,
+  SUBSCRIBE,
+} from '../../src/core/mqtt/packet-type.ts';
 import { Conditions } from './wait.ts';
 
 const NOBODY = { kind: 'server', clientId: '', username: null, bridge: null } as const;

@@ -1,24 +1,28 @@
 // A scripted remote broker and a bridge to it, over memory connections and with a fake clock. Used by the MQTT bridge
-// tests in test/bridge.
+// tests in test/core/bridge.
 
-import { BlockPool } from '../../src/base/bytes/writer.ts';
-import type { Clock } from '../../src/base/clock.ts';
-import { Turn } from '../../src/base/flow/turn.ts';
-import type { Log } from '../../src/base/log/log.ts';
-import { Metrics } from '../../src/base/metrics.ts';
-import { MqttBridge, queueLimits } from '../../src/bridge/mqtt/bridge.ts';
-import { RemoteSession } from '../../src/bridge/mqtt/line/session.ts';
-import type { MqttBridgeOptions, MqttForward, MqttParts, MqttSubscription } from '../../src/bridge/mqtt/options.ts';
-import { BootClock } from '../../src/broker/boot-clock.ts';
-import type { LocalClient } from '../../src/broker/broker.ts';
-import { JournalTables } from '../../src/broker/tables.ts';
-import { encodeAck } from '../../src/mqtt/codec/ack.ts';
-import { newFrame } from '../../src/mqtt/codec/codec.ts';
-import { readFrame } from '../../src/mqtt/codec/frame.ts';
-import { decodePacket, encodePacket } from '../../src/mqtt/codec/packet.ts';
-import { decodePublish, encodePublish, newScan } from '../../src/mqtt/codec/publish.ts';
-import { type Hold, Message, Publication } from '../../src/mqtt/message.ts';
-import type { AckPacket, ConnectPacket, ControlPacket, Qos, SubscribePacket, Version } from '../../src/mqtt/packet.ts';
+import { BlockPool } from '../../src/core/base/bytes/writer.ts';
+import type { Clock } from '../../src/core/base/clock.ts';
+import { Turn } from '../../src/core/base/flow/turn.ts';
+import type { Log } from '../../src/core/base/log/log.ts';
+import { Metrics } from '../../src/core/base/metrics.ts';
+import { BootClock } from '../../src/core/broker/boot-clock.ts';
+import type { LocalClient } from '../../src/core/broker/broker.ts';
+import { JournalTables } from '../../src/core/broker/tables.ts';
+import { encodeAck } from '../../src/core/mqtt/codec/ack.ts';
+import { newFrame } from '../../src/core/mqtt/codec/codec.ts';
+import { readFrame } from '../../src/core/mqtt/codec/frame.ts';
+import { decodePacket, encodePacket } from '../../src/core/mqtt/codec/packet.ts';
+import { decodePublish, encodePublish, newScan } from '../../src/core/mqtt/codec/publish.ts';
+import { type Hold, Message, Publication } from '../../src/core/mqtt/message.ts';
+import type {
+  AckPacket,
+  ConnectPacket,
+  ControlPacket,
+  Qos,
+  SubscribePacket,
+  Version,
+} from '../../src/core/mqtt/packet.ts';
 import {
   CONNACK,
   CONNECT,
@@ -30,12 +34,12 @@ import {
   PUBREC,
   SUBACK,
   SUBSCRIBE,
-} from '../../src/mqtt/packet-type.ts';
-import type { Properties } from '../../src/mqtt/property.ts';
-import { laneKey } from '../../src/mqtt/queued.ts';
-import { newEnvelope, type Queue, READY_MADE } from '../../src/queue/queue.ts';
-import { QueueRegistry } from '../../src/queue/queues.ts';
-import { memoryJournal } from '../../src/store/memory.ts';
+} from '../../src/core/mqtt/packet-type.ts';
+import type { Properties } from '../../src/core/mqtt/property.ts';
+import { laneKey } from '../../src/core/mqtt/queued.ts';
+import { newEnvelope, type Queue, READY_MADE } from '../../src/core/queue/queue.ts';
+import { QueueRegistry } from '../../src/core/queue/queues.ts';
+import { memoryJournal } from '../../src/core/store/memory.ts';
 import type {
   QueueCursor,
   QueuedState,
@@ -44,9 +48,17 @@ import type {
   RestoredSession,
   SparseSession,
   StoredMessage,
-} from '../../src/store/store.ts';
-import { memoryPair } from '../../src/transport/memory.ts';
-import type { Connection, DialTarget } from '../../src/transport/transport.ts';
+} from '../../src/core/store/store.ts';
+import { memoryPair } from '../../src/core/transport/memory.ts';
+import type { Connection, DialTarget } from '../../src/core/transport/transport.ts';
+import { MqttBridge, queueLimits } from '../../src/features/uplinks/bridge.ts';
+import { RemoteSession } from '../../src/features/uplinks/line/session.ts';
+import type {
+  MqttBridgeOptions,
+  MqttForward,
+  MqttParts,
+  MqttSubscription,
+} from '../../src/features/uplinks/options.ts';
 import { FakeClock } from './clock.ts';
 import { CLIENT, StubBroker } from './stub-broker.ts';
 import { Conditions } from './wait.ts';

@@ -1,6 +1,6 @@
 // Helpers for testing NNG bridges in a full gateway: bound addresses and connected SP peers.
 import { expect } from 'vitest';
-import type { Protocol, SpOptions, SpSocket } from '../../src/sp/sp.ts';
+import type { Protocol, SpOptions, SpSocket } from '../../src/core/sp/sp.ts';
 import type { TestGateway } from './gateway.ts';
 import { SP_DEFAULTS, testDriver, Watch } from './sp-sockets.ts';
 

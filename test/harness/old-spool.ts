@@ -1,6 +1,7 @@
-// Writes an entry of an MQTT bridge's spool as store formats 2 and 4 have it; src/store/format/old-spool.ts reads them.
-import { encodePublish } from '../../src/mqtt/codec/publish.ts';
-import type { Message } from '../../src/mqtt/message.ts';
+// Writes an entry of an MQTT bridge's spool as store formats 2 and 4 have it; src/core/store/format/old-spool.ts reads
+// them.
+import { encodePublish } from '../../src/core/mqtt/codec/publish.ts';
+import type { Message } from '../../src/core/mqtt/message.ts';
 
 type Content = Pick<Message, 'topic' | 'payload' | 'qos' | 'retain' | 'properties' | 'expiresAt'>;
 

@@ -1,7 +1,7 @@
 // The outcome of decoding arbitrary bytes, for property tests and fuzzing.
-import { ProtocolError } from '../../src/base/errors.ts';
-import type { SendingSide } from '../../src/mqtt/codec/codec.ts';
-import type { Version } from '../../src/mqtt/packet.ts';
+import { ProtocolError } from '../../src/core/base/errors.ts';
+import type { SendingSide } from '../../src/core/mqtt/codec/codec.ts';
+import type { Version } from '../../src/core/mqtt/packet.ts';
 import { decodeAny, shown } from './packets.ts';
 
 /** Trailing bytes, which must not affect the outcome. */

@@ -1,15 +1,16 @@
 // The packet table that drives the codec tests: test/vectors/mqtt/*.json read and typed, packets in the form they have
 // there (type by name, bytes as hex, defaults left out), and one decode/encode pair for every packet type. Used by
-// test/mqtt/codec, test/search/fuzz and test/e2e. The expectations come from the specifications, not from the code.
+// test/core/mqtt/codec, test/search/fuzz and test/e2e. The expectations come from the specifications, not from the
+// code.
 import { readdirSync, readFileSync } from 'node:fs';
-import { type Frame, newFrame, type SendingSide } from '../../src/mqtt/codec/codec.ts';
-import { readFrame } from '../../src/mqtt/codec/frame.ts';
-import { checkFrame, decodePacket, encodePacket } from '../../src/mqtt/codec/packet.ts';
-import { decodePublish, encodePublish, newScan } from '../../src/mqtt/codec/publish.ts';
-import { type Origin, Publication } from '../../src/mqtt/message.ts';
-import type { ControlPacket, Qos, Version } from '../../src/mqtt/packet.ts';
-import * as types from '../../src/mqtt/packet-type.ts';
-import type { Properties } from '../../src/mqtt/property.ts';
+import { type Frame, newFrame, type SendingSide } from '../../src/core/mqtt/codec/codec.ts';
+import { readFrame } from '../../src/core/mqtt/codec/frame.ts';
+import { checkFrame, decodePacket, encodePacket } from '../../src/core/mqtt/codec/packet.ts';
+import { decodePublish, encodePublish, newScan } from '../../src/core/mqtt/codec/publish.ts';
+import { type Origin, Publication } from '../../src/core/mqtt/message.ts';
+import type { ControlPacket, Qos, Version } from '../../src/core/mqtt/packet.ts';
+import * as types from '../../src/core/mqtt/packet-type.ts';
+import type { Properties } from '../../src/core/mqtt/property.ts';
 
 export interface PublishPacket {
   type: typeof types.PUBLISH;

@@ -1,7 +1,7 @@
 // A connection in memory that behaves like a socket to a peer in another place: the kernel takes every write at once,
 // and the peer gets it later.
-import type { MemoryNetwork } from '../../src/transport/memory.ts';
-import type { Connection, PeerState } from '../../src/transport/transport.ts';
+import type { MemoryNetwork } from '../../src/core/transport/memory.ts';
+import type { Connection, PeerState } from '../../src/core/transport/transport.ts';
 
 export interface PeerPlace {
   /** "" for a Unix socket. */

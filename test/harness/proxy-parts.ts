@@ -1,12 +1,17 @@
 // Fixtures for proxy tests: options with their defaults, CONNECT bytes, and parts that need no sockets (connections
-// live in a MemoryNetwork, under "host:port"). Used by test/proxy/.
-import type { Fields, Level } from '../../src/base/log/log.ts';
-import type { MsgId } from '../../src/base/log/messages.ts';
-import { Metrics } from '../../src/base/metrics.ts';
-import { encodeConnect } from '../../src/mqtt/codec/connect.ts';
-import type { ConnectPacket } from '../../src/mqtt/packet.ts';
-import { CONNECT } from '../../src/mqtt/packet-type.ts';
-import { addressFacts, type Facts } from '../../src/proxy/connect/facts.ts';
+// live in a MemoryNetwork, under "host:port"). Used by test/features/proxy/.
+import type { Fields, Level } from '../../src/core/base/log/log.ts';
+import type { MsgId } from '../../src/core/base/log/messages.ts';
+import { Metrics } from '../../src/core/base/metrics.ts';
+import { encodeConnect } from '../../src/core/mqtt/codec/connect.ts';
+import type { ConnectPacket } from '../../src/core/mqtt/packet.ts';
+import { CONNECT } from '../../src/core/mqtt/packet-type.ts';
+import { listenMemory, MemoryNetwork } from '../../src/core/transport/memory.ts';
+import { encodeProxyHeader } from '../../src/core/transport/proxy-line.ts';
+import { withPushback } from '../../src/core/transport/pushback.ts';
+import { LargeBuffers } from '../../src/core/transport/read-buffers.ts';
+import type { Connection, DialTarget, DnsRecord, HttpQuery } from '../../src/core/transport/transport.ts';
+import { addressFacts, type Facts } from '../../src/features/proxy/connect/facts.ts';
 import type {
   DiscoveryOptions,
   FilterOptions,
@@ -15,12 +20,7 @@ import type {
   ProxyParts,
   ServerOptions,
   UpstreamOptions,
-} from '../../src/proxy/proxy.ts';
-import { listenMemory, MemoryNetwork } from '../../src/transport/memory.ts';
-import { encodeProxyHeader } from '../../src/transport/proxy-line.ts';
-import { withPushback } from '../../src/transport/pushback.ts';
-import { LargeBuffers } from '../../src/transport/read-buffers.ts';
-import type { Connection, DialTarget, DnsRecord, HttpQuery } from '../../src/transport/transport.ts';
+} from '../../src/features/proxy/proxy.ts';
 import { FakeClock } from './clock.ts';
 import { turns } from './wait.ts';
 

@@ -1,12 +1,12 @@
 // A set of queues for tests, in memory or on a journal, with its drops and its log captured.
-import { type Clock, systemClock } from '../../src/base/clock.ts';
-import { Drops } from '../../src/base/drops.ts';
-import type { Ledger } from '../../src/base/flow/ledger.ts';
-import type { MsgId } from '../../src/base/log/messages.ts';
-import { JournalTables } from '../../src/broker/tables.ts';
-import { QueueRegistry } from '../../src/queue/queues.ts';
-import { memoryJournal } from '../../src/store/memory.ts';
-import type { QueueStore } from '../../src/store/store.ts';
+import { type Clock, systemClock } from '../../src/core/base/clock.ts';
+import { Drops } from '../../src/core/base/drops.ts';
+import type { Ledger } from '../../src/core/base/flow/ledger.ts';
+import type { MsgId } from '../../src/core/base/log/messages.ts';
+import { JournalTables } from '../../src/core/broker/tables.ts';
+import { QueueRegistry } from '../../src/core/queue/queues.ts';
+import { memoryJournal } from '../../src/core/store/memory.ts';
+import type { QueueStore } from '../../src/core/store/store.ts';
 
 export function testQueues(
   options: {

@@ -1,7 +1,7 @@
 // The answering half of a rep bridge over a stub broker, without a network: requests are function calls.
-import type { Pace } from '../../src/base/flow/pace.ts';
-import { NngAnswer } from '../../src/bridge/nng/answer.ts';
-import type { DriverSocket, OnRequest, PipeView } from '../../src/sp/sp.ts';
+import type { Pace } from '../../src/core/base/flow/pace.ts';
+import { NngAnswer } from '../../src/core/bridge/nng/answer.ts';
+import type { DriverSocket, OnRequest, PipeView } from '../../src/core/sp/sp.ts';
 import { BridgeBench, COMMON } from './bridges.ts';
 import type { StubBroker } from './stub-broker.ts';
 

@@ -1,5 +1,5 @@
 // The limits of a plain broker in tests.
-import type { SessionLimits } from '../../src/broker/session/limits.ts';
+import type { SessionLimits } from '../../src/core/broker/session/limits.ts';
 
 export const LIMITS: SessionLimits = {
   maxPacketSize: 1 << 20,

@@ -1,12 +1,12 @@
 // SP sockets for tests: a native driver over real transports, and helpers that wait for socket events.
 
-import { BlockPool } from '../../src/base/bytes/writer.ts';
-import { systemClock } from '../../src/base/clock.ts';
-import { Turn } from '../../src/base/flow/turn.ts';
+import { BlockPool } from '../../src/core/base/bytes/writer.ts';
+import { systemClock } from '../../src/core/base/clock.ts';
+import { Turn } from '../../src/core/base/flow/turn.ts';
+import { nativeDriver } from '../../src/core/sp/native.ts';
+import type { SpDriver, SpEvent, SpOptions, SpSocket } from '../../src/core/sp/sp.ts';
+import { MemoryNetwork } from '../../src/core/transport/memory.ts';
 import { spTransports } from '../../src/gateway/transports.ts';
-import { nativeDriver } from '../../src/sp/native.ts';
-import type { SpDriver, SpEvent, SpOptions, SpSocket } from '../../src/sp/sp.ts';
-import { MemoryNetwork } from '../../src/transport/memory.ts';
 import { Conditions } from './wait.ts';
 
 export const SP_DEFAULTS: SpOptions = {

@@ -1,6 +1,6 @@
-// A process that writes to a journal at full speed until it is killed; test/store/crash.test.ts runs it and reads its
-// lines. Arguments: database path, writer URL, round, output file. Each line is written before the call it announces
-// returns:
+// A process that writes to a journal at full speed until it is killed; test/core/store/crash.test.ts runs it and reads
+// its lines. Arguments: database path, writer URL, round, output file. Each line is written before the call it
+// announces returns:
 //   q <session> <sequence>               a message was queued
 //   a <session> <sequence>               its barrier was released with 0
 //   d <session> <sequence>               it was reported as done
@@ -8,12 +8,12 @@
 //   r/R <topic> <version>                a retained value was set / its barrier was released
 //   s/S <sequence>                       the same for the queue of a bridge
 import { openSync, writeSync } from 'node:fs';
-import { systemClock } from '../../src/base/clock.ts';
-import { Metrics } from '../../src/base/metrics.ts';
-import { Hold, Message } from '../../src/mqtt/message.ts';
-import { laneKey } from '../../src/mqtt/queued.ts';
-import { readyMade } from '../../src/store/sqlite/convert.ts';
-import { sqliteJournal } from '../../src/store/sqlite/sqlite.ts';
+import { systemClock } from '../../src/core/base/clock.ts';
+import { Metrics } from '../../src/core/base/metrics.ts';
+import { Hold, Message } from '../../src/core/mqtt/message.ts';
+import { laneKey } from '../../src/core/mqtt/queued.ts';
+import { readyMade } from '../../src/core/store/sqlite/convert.ts';
+import { sqliteJournal } from '../../src/core/store/sqlite/sqlite.ts';
 
 const [path, worker, roundText, linesFile] = process.argv.slice(2);
 const lines = openSync(linesFile, 'a');

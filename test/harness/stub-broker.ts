@@ -1,12 +1,12 @@
 // A stub broker for bridges: keeps subscriptions in order, matches naively and records publishes. It has no sessions,
 // and its permissions are a simple list.
 
-import type { Broker, LocalClient, LocalOptions, LocalSubscription } from '../../src/broker/broker.ts';
-import { type Hold, Message, type Origin, Publication } from '../../src/mqtt/message.ts';
-import { accepted, type PublishOutcome } from '../../src/mqtt/outcome.ts';
-import type { Qos } from '../../src/mqtt/packet.ts';
-import type { Properties } from '../../src/mqtt/property.ts';
-import { isTopicName, matches } from '../../src/mqtt/topic.ts';
+import type { Broker, LocalClient, LocalOptions, LocalSubscription } from '../../src/core/broker/broker.ts';
+import { type Hold, Message, type Origin, Publication } from '../../src/core/mqtt/message.ts';
+import { accepted, type PublishOutcome } from '../../src/core/mqtt/outcome.ts';
+import type { Qos } from '../../src/core/mqtt/packet.ts';
+import type { Properties } from '../../src/core/mqtt/property.ts';
+import { isTopicName, matches } from '../../src/core/mqtt/topic.ts';
 import { Conditions } from './wait.ts';
 
 export interface Published {

@@ -1,6 +1,6 @@
 // A supervisor whose bridges are changed one at a time, through apply() as the gateway does.
-import type { BridgeOptions, BridgeType } from '../../src/bridge/bridge.ts';
-import { Supervisor } from '../../src/bridge/supervisor.ts';
+import type { BridgeOptions, BridgeType } from '../../src/core/bridge/bridge.ts';
+import { Supervisor } from '../../src/core/bridge/supervisor.ts';
 
 export class TestSupervisor extends Supervisor {
   async add(options: BridgeOptions): Promise<'ok' | 'exists'> {

@@ -4,8 +4,8 @@ import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { type AddressInfo, connect, createServer, type ListenOptions, type Socket } from 'node:net';
 import { type TestContext, TestRunner } from 'vitest';
-import { optionalLibc } from '../../src/base/system/libc.ts';
-import { unreadByPeer } from '../../src/transport/peer/unread.ts';
+import { optionalLibc } from '../../src/core/base/system/libc.ts';
+import { unreadByPeer } from '../../src/core/transport/peer/unread.ts';
 import { tempFolder } from './folders.ts';
 
 /** Whether a connection to a server at that address can be made, and passes `check`. */

@@ -1,15 +1,15 @@
 // A native broker with in-memory connections and a fake clock, for conversation.ts.
-import type { Access, EnhancedMethod, Identity } from '../../src/auth/auth.ts';
-import { BlockPool } from '../../src/base/bytes/writer.ts';
-import { Turn } from '../../src/base/flow/turn.ts';
-import { Metrics } from '../../src/base/metrics.ts';
-import type { ListenerContext } from '../../src/broker/broker.ts';
-import { NativeBroker } from '../../src/broker/native/engine.ts';
-import type { SessionLimits } from '../../src/broker/session/session.ts';
-import { NOT_AUTHORIZED } from '../../src/mqtt/reason.ts';
-import { memoryJournal } from '../../src/store/memory.ts';
-import { memoryPair } from '../../src/transport/memory.ts';
-import type { Connection } from '../../src/transport/transport.ts';
+import type { Access, EnhancedMethod, Identity } from '../../src/core/auth/auth.ts';
+import { BlockPool } from '../../src/core/base/bytes/writer.ts';
+import { Turn } from '../../src/core/base/flow/turn.ts';
+import { Metrics } from '../../src/core/base/metrics.ts';
+import type { ListenerContext } from '../../src/core/broker/broker.ts';
+import { NativeBroker } from '../../src/core/broker/native/engine.ts';
+import type { SessionLimits } from '../../src/core/broker/session/session.ts';
+import { NOT_AUTHORIZED } from '../../src/core/mqtt/reason.ts';
+import { memoryJournal } from '../../src/core/store/memory.ts';
+import { memoryPair } from '../../src/core/transport/memory.ts';
+import type { Connection } from '../../src/core/transport/transport.ts';
 import { absenteesOf } from './absentees.ts';
 import { FakeClock } from './clock.ts';
 import type { Peer, Place } from './conversation.ts';

@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connectAsync, type IClientOptions, type MqttClient } from 'mqtt';
-import { matches } from '../../src/mqtt/topic.ts';
+import { matches } from '../../src/core/mqtt/topic.ts';
 import { tempFolder } from './folders.ts';
 import { testGateway } from './gateway.ts';
 import { programPath } from './mosquitto.ts';

@@ -2,9 +2,9 @@
 // server's duplicates and reordering from the proxy's. Used by topic-crowd.ts; payloads are numbers.
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
-import { PacketCutter } from '../../src/mqtt/codec/cutter.ts';
-import type { Version } from '../../src/mqtt/packet.ts';
-import { CONNECT, PUBLISH, PUBREL } from '../../src/mqtt/packet-type.ts';
+import { PacketCutter } from '../../src/core/mqtt/codec/cutter.ts';
+import type { Version } from '../../src/core/mqtt/packet.ts';
+import { CONNECT, PUBLISH, PUBREL } from '../../src/core/mqtt/packet-type.ts';
 import { decodeFrame } from './packets.ts';
 
 /** Traffic in one direction. Messages are named "client topic number". */

@@ -6,7 +6,7 @@ import path from 'node:path';
 import Database from 'libsql';
 import { connectAsync, type MqttClient } from 'mqtt';
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { createGateway } from '../../src/library/library.ts';
+import { createGateway } from '../../src/tools/library/library.ts';
 import { Place, type Ready, ROOT } from './place.ts';
 
 const succeeds = (command: string, ...words: string[]): boolean =>

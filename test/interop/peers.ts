@@ -1,7 +1,7 @@
 // The programs at the other end of an interop cell: nngcat, nanocat, the npm package nanomsg, and our own sockets. Used
 // by run.ts. Each can receive and count, or send; it gives a reason for anything unsupported, which the table shows.
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
-import type { Protocol, SpSocket } from '../../src/sp/sp.ts';
+import type { Protocol, SpSocket } from '../../src/core/sp/sp.ts';
 import { type Authority, clientTls, type KeyPair, serverTls } from '../harness/certificates.ts';
 import { SP_DEFAULTS, testDriver, Watch } from '../harness/sp-sockets.ts';
 

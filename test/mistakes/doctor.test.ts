@@ -1,8 +1,8 @@
 // `doctor` reports on the gateway that was meant, and does not take a missing answer for a missing service.
 import { copyFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { checkService } from '../../src/cli/doctor/machine.ts';
-import { loadConfig } from '../../src/config/load.ts';
+import { loadConfig } from '../../src/gateway/config/load.ts';
+import { checkService } from '../../src/tools/cli/doctor/machine.ts';
 import { PackagedBox, startedBox } from './box.ts';
 
 test('-c asks only the gateway that runs this file', async () => {

@@ -4,7 +4,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { SignJWT } from 'jose';
 import { expect, test } from 'vitest';
 import { WebSocket } from 'ws';
-import { makeHash } from '../../src/gateway/manage/web-hash.ts';
+import { makeHash } from '../../src/gateway/web/web-hash.ts';
 import { METER, PackagedBox, USERS } from './box.ts';
 
 /** The answer of a new box, which must be the same after its restart. */

@@ -2,7 +2,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { check } from '../../src/cli/check.ts';
+import { check } from '../../src/tools/cli/check.ts';
 import { FakeClock } from '../harness/clock.ts';
 import { fakeIo } from '../harness/io.ts';
 import { sampleText } from '../harness/samples.ts';

@@ -1,5 +1,7 @@
 // The layer check finds upward imports, imports that bypass a seam, cycles and import-time side effects.
 import { describe, expect, it } from 'vitest';
+import { unusedEntries } from '../../scripts/check/features.ts';
+import { read } from '../../scripts/check/modules.ts';
 import { checkLayers } from '../../scripts/layers.ts';
 
 /** file:line of each violation in these sources. */
@@ -19,9 +21,9 @@ describe('layers', () => {
   it('allow values from the folders below', () => {
     expect(
       breaches({
-        'base/a.ts': FN,
-        'mqtt/b.ts': FN,
-        'store/c.ts':
+        'core/base/a.ts': FN,
+        'core/mqtt/b.ts': FN,
+        'core/store/c.ts':
           "import { f } from '../base/a.ts';\nimport { f as g } from '../mqtt/b.ts';\nexport const h = () => f() + g();\n",
       }),
     ).toEqual([]);
@@ -29,8 +31,8 @@ describe('layers', () => {
 
   it('let pages use types of the gateway, but not its code', () => {
     const page = (words: string) => ({
-      'admin/a.ts': FN,
-      'console/web/b.ts': `${words} { f } from '../../admin/a.ts';\n`,
+      'tools/admin/a.ts': FN,
+      'tools/console/b.ts': `${words} { f } from '../admin/a.ts';\n`,
     });
     expect(breaches(page('import type'))).toEqual([]);
     expect(one(page('import'))).toContain('pages may use its types only');
@@ -38,48 +40,54 @@ describe('layers', () => {
 
   it('refuse an import upwards, with file and line', () => {
     expect(
-      one({ 'base/a.ts': "// top\n\nimport { f } from '../mqtt/codec/c.ts';\nexport const g = () => f();\n" }),
-    ).toMatch(/^base\/a\.ts:3 base\/ may not depend on codec\//);
+      one({ 'core/base/a.ts': "// top\n\nimport { f } from '../mqtt/codec/c.ts';\nexport const g = () => f();\n" }),
+    ).toMatch(/^core\/base\/a\.ts:3 base\/ may not depend on codec\//);
   });
 
   it('refuse types upwards as well', () => {
     expect(
-      one({ 'mqtt/a.ts': "import type { F } from '../broker/router/router.ts';\nexport type G = F;\n" }),
+      one({ 'core/mqtt/a.ts': "import type { F } from '../broker/router/router.ts';\nexport type G = F;\n" }),
     ).toContain('mqtt/ may not depend on router/');
   });
 
   it('allow types of a seam and refuse its values', () => {
-    expect(breaches({ 'sp/a.ts': "import type { S } from '../store/store.ts';\nexport type T = S;\n" })).toEqual([]);
-    expect(one({ 'sp/a.ts': "import { s } from '../store/store.ts';\nexport const t = () => s;\n" })).toContain(
-      'may use types of store/store.ts only',
+    expect(breaches({ 'core/sp/a.ts': "import type { S } from '../store/store.ts';\nexport type T = S;\n" })).toEqual(
+      [],
+    );
+    expect(one({ 'core/sp/a.ts': "import { s } from '../store/store.ts';\nexport const t = () => s;\n" })).toContain(
+      'may use types of core/store/store.ts only',
     );
   });
 
   it('treat inline type specifiers as types', () => {
-    expect(breaches({ 'sp/a.ts': "import { type S } from '../store/store.ts';\nexport type T = S;\n" })).toEqual([]);
+    expect(breaches({ 'core/sp/a.ts': "import { type S } from '../store/store.ts';\nexport type T = S;\n" })).toEqual(
+      [],
+    );
     expect(
       breaches({
-        'sp/a.ts': "import { type S, s } from '../store/store.ts';\nexport const t = (x: S) => s(x);\n",
+        'core/sp/a.ts': "import { type S, s } from '../store/store.ts';\nexport const t = (x: S) => s(x);\n",
       }),
     ).toHaveLength(1);
   });
 
   it('refuse types from behind a seam', () => {
-    expect(one({ 'sp/a.ts': "import type { S } from '../store/sqlite.ts';\nexport type T = S;\n" })).toContain(
-      'only the seam store/store.ts is open',
+    expect(one({ 'core/sp/a.ts': "import type { S } from '../store/sqlite.ts';\nexport type T = S;\n" })).toContain(
+      'only the seam core/store/store.ts is open',
     );
   });
 
   it('see lazy imports, import types and re-exports', () => {
-    expect(one({ 'broker/router/a.ts': "export const f = async () => import('../session/x.ts');\n" })).toContain(
+    expect(one({ 'core/broker/router/a.ts': "export const f = async () => import('../session/x.ts');\n" })).toContain(
       'session',
     );
-    expect(one({ 'broker/router/a.ts': "export type T = import('../session/session.ts').S;\n" })).toContain('session');
-    expect(breaches({ 'broker/router/a.ts': "export { f } from '../session/x.ts';\n" })).toHaveLength(2);
+    expect(one({ 'core/broker/router/a.ts': "export type T = import('../session/session.ts').S;\n" })).toContain(
+      'session',
+    );
+    expect(breaches({ 'core/broker/router/a.ts': "export { f } from '../session/x.ts';\n" })).toHaveLength(2);
   });
 
   it('refuse files outside src and folders without a row', () => {
-    expect(one({ 'base/a.ts': "import { x } from '../../test/x.ts';\nexport const y = () => x;\n" })).toContain(
+    expect(one({ 'core/base/a.ts': "import { x } from '../../../test/x.ts';\nexport const y = () => x;\n" })).toContain(
       'outside src/',
     );
     expect(one({ 'stuff/a.ts': FN })).toContain('no row');
@@ -87,33 +95,68 @@ describe('layers', () => {
 
   it('treat a layer inside another folder as a layer of its own', () => {
     const uses = (from: string) => `import { f } from '${from}';\nexport const g = () => f();\n`;
-    expect(one({ 'mqtt/a.ts': uses('./codec/c.ts') })).toContain('mqtt/ may not depend on codec/');
-    expect(one({ 'addons/rules/a.ts': uses('../webhook/b.ts') })).toContain('rules/ may not depend on webhook/');
-    expect(breaches({ 'cli/store/a.ts': uses('../cli.ts'), 'broker/a.ts': uses('./router/b.ts') })).toEqual([]);
+    expect(one({ 'core/mqtt/a.ts': uses('./codec/c.ts') })).toContain('mqtt/ may not depend on codec/');
+    expect(breaches({ 'features/rules/a.ts': uses('../webhook/b.ts') })[0]).toContain(
+      'rules/ may not depend on webhook/',
+    );
+    expect(breaches({ 'tools/cli/store/a.ts': uses('../cli.ts'), 'core/broker/a.ts': uses('./router/b.ts') })).toEqual(
+      [],
+    );
   });
 
   it('let only the top use the gateway', () => {
-    expect(breaches({ 'cli/a.ts': "export const f = async () => import('../gateway/gateway.ts');\n" })).toEqual([]);
-    expect(one({ 'broker/a.ts': "import type { G } from '../gateway/gateway.ts';\nexport type H = G;\n" })).toContain(
-      'may not depend on gateway/',
-    );
+    expect(
+      breaches({ 'tools/cli/a.ts': "export const f = async () => import('../../gateway/gateway.ts');\n" }),
+    ).toEqual([]);
+    expect(
+      breaches({ 'core/broker/a.ts': "import type { G } from '../../gateway/gateway.ts';\nexport type H = G;\n" })[0],
+    ).toContain('may not depend on gateway/');
+  });
+});
+
+describe('borders', () => {
+  const uses = (from: string) => `import { f } from '${from}';\nexport const g = () => f();\n`;
+
+  it('keep the core from importing a feature, except where that is listed', () => {
+    const source = uses('../../features/ldap/directory.ts');
+    expect(one({ 'core/auth/a.ts': source })).toContain('the core may not import features/ldap/directory.ts');
+    expect(breaches({ 'core/auth/realms.ts': source })).toEqual([]);
+  });
+
+  it('let a feature import another only if it declares that', () => {
+    expect(one({ 'features/scram/a.ts': uses('../ldap/b.ts') })).toContain('scram does not declare that it uses ldap');
+    expect(breaches({ 'features/tables/part.ts': uses('../rules/b.ts') })).toEqual([]);
+  });
+
+  it('give the keys and the part of a feature the rules of their layers', () => {
+    const source = uses('../../gateway/lifecycle.ts');
+    expect(breaches({ 'features/proxy/part.ts': source })).toEqual([]);
+    expect(one({ 'features/proxy/keys.ts': source })).toContain('config/ may not depend on gateway/');
+    expect(one({ 'features/proxy/a.ts': source })).toContain('proxy/ may not depend on gateway/');
+    expect(one({ 'features/unknown/a.ts': FN })).toContain('no row');
+  });
+
+  it('name an entry that no import needs', () => {
+    const modules = [read('features/tables/part.ts', uses('../rules/b.ts'))];
+    expect(unusedEntries([])).toContain('tables -> rules');
+    expect(unusedEntries(modules)).not.toContain('tables -> rules');
   });
 });
 
 describe('cycles', () => {
   it('of values are refused', () => {
     const found = one({
-      'base/a.ts': "import { b } from './b.ts';\nexport const a = () => b;\n",
-      'base/b.ts': "import { a } from './a.ts';\nexport const b = () => a;\n",
+      'core/base/a.ts': "import { b } from './b.ts';\nexport const a = () => b;\n",
+      'core/base/b.ts': "import { a } from './a.ts';\nexport const b = () => a;\n",
     });
-    expect(found).toContain('cycle: base/a.ts -> base/b.ts -> base/a.ts');
+    expect(found).toContain('cycle: core/base/a.ts -> core/base/b.ts -> core/base/a.ts');
   });
 
   it('of types are allowed', () => {
     expect(
       breaches({
-        'base/a.ts': "import type { B } from './b.ts';\nexport type A = B;\n",
-        'base/b.ts': "import type { A } from './a.ts';\nexport type B = A;\n",
+        'core/base/a.ts': "import type { B } from './b.ts';\nexport type A = B;\n",
+        'core/base/b.ts': "import type { A } from './a.ts';\nexport type B = A;\n",
       }),
     ).toEqual([]);
   });
@@ -121,15 +164,15 @@ describe('cycles', () => {
 
 describe('a file', () => {
   it('may not re-export other files or have a default export', () => {
-    expect(one({ 'base/a.ts': "export * from './b.ts';\n" })).toContain('re-exports');
-    expect(one({ 'base/a.ts': "export type { B } from './b.ts';\n" })).toContain('re-exports');
-    expect(one({ 'base/a.ts': 'export default function f() {}\n' })).toContain('default export');
+    expect(one({ 'core/base/a.ts': "export * from './b.ts';\n" })).toContain('re-exports');
+    expect(one({ 'core/base/a.ts': "export type { B } from './b.ts';\n" })).toContain('re-exports');
+    expect(one({ 'core/base/a.ts': 'export default function f() {}\n' })).toContain('default export');
   });
 
   it('that is the seam may re-export from its own folder', () => {
-    expect(breaches({ 'store/store.ts': "export type { B } from './b.ts';\n" })).toEqual([]);
-    expect(one({ 'store/store.ts': "export * from './b.ts';\n" })).toContain('re-exports');
-    expect(one({ 'store/store.ts': "export type { B } from '../base/b.ts';\n" })).toContain('re-exports');
+    expect(breaches({ 'core/store/store.ts': "export type { B } from './b.ts';\n" })).toEqual([]);
+    expect(one({ 'core/store/store.ts': "export * from './b.ts';\n" })).toContain('re-exports');
+    expect(one({ 'core/store/store.ts': "export type { B } from '../base/b.ts';\n" })).toContain('re-exports');
   });
 
   it.each([
@@ -147,38 +190,45 @@ describe('a file', () => {
     ['a timer', 'const t = setInterval(() => {}, 5);\nexport const f = () => t;\n'],
     ['a wait', "const t = await import('ws');\nexport const f = () => t;\n"],
   ])('may not do %s at import time', (_name, source) => {
-    expect(one({ 'base/a.ts': source })).toMatch(/import time|side effect/);
+    expect(one({ 'core/base/a.ts': source })).toMatch(/import time|side effect/);
   });
 
   it('may hold constants, functions, classes and lazy calls', () => {
     const source =
       "import { readFileSync } from 'node:fs';\nexport const A = new Map([[1, 2]]);\nconst EMPTY: ReadonlySet<string> = new Set();\ntype R = ReadonlyMap<string, string>;\nconst NONE: R = new Map();\nexport const N = () => NONE;\nexport const f = () => readFileSync('/x');\nexport class C {\n  x = Buffer.alloc(1);\n}\nexport const E = () => EMPTY;\n";
-    expect(breaches({ 'base/a.ts': source })).toEqual([]);
+    expect(breaches({ 'core/base/a.ts': source })).toEqual([]);
   });
 
   it('may hold no state', () => {
-    expect(one({ 'base/a.ts': 'let n = 0;\nexport const f = () => n++;\n' })).toContain('module state');
-    expect(one({ 'base/a.ts': 'const seen = new Map<string, string>();\nexport const f = () => seen;\n' })).toContain(
-      'module state',
-    );
+    expect(one({ 'core/base/a.ts': 'let n = 0;\nexport const f = () => n++;\n' })).toContain('module state');
+    expect(
+      one({ 'core/base/a.ts': 'const seen = new Map<string, string>();\nexport const f = () => seen;\n' }),
+    ).toContain('module state');
   });
 
   it('that starts the program or a thread may have side effects', () => {
-    expect(breaches({ 'main.ts': 'run();\n', 'store/worker.ts': 'listen();\n' })).toEqual([]);
+    expect(breaches({ 'main.ts': 'run();\n', 'core/store/worker.ts': 'listen();\n' })).toEqual([]);
   });
 });
 
 it('a line wider than 120 columns is refused, except in the tables that translate descriptions', () => {
   const wide = `export const a = '${'x'.repeat(101)}';\n`;
-  expect(one({ 'base/a.ts': `// top\n/** ${'x'.repeat(120)} */\n` })).toMatch(/^base\/a\.ts:2 a line of 127 columns/);
-  expect(one({ 'console/web/a.tsx': wide })).toContain('121 columns');
-  expect(breaches({ 'base/a.ts': wide.replace('xx', 'x'), 'console/web/chinese/keys/keys.ts': wide })).toEqual([]);
+  expect(one({ 'core/base/a.ts': `// top\n/** ${'x'.repeat(120)} */\n` })).toMatch(
+    /^core\/base\/a\.ts:2 a line of 127 columns/,
+  );
+  expect(one({ 'tools/console/a.tsx': wide })).toContain('121 columns');
+  expect(breaches({ 'core/base/a.ts': wide.replace('xx', 'x'), 'tools/console/chinese/keys/keys.ts': wide })).toEqual(
+    [],
+  );
 });
 
 it('a cycle of types may span three files, not four', () => {
   const ring = (size: number) =>
     Object.fromEntries(
-      Array.from({ length: size }, (_, i) => [`base/f${i}.ts`, `import type { T } from './f${(i + 1) % size}.ts';\n`]),
+      Array.from({ length: size }, (_, i) => [
+        `core/base/f${i}.ts`,
+        `import type { T } from './f${(i + 1) % size}.ts';\n`,
+      ]),
     );
   expect(breaches(ring(3))).toEqual([]);
   expect(one(ring(4))).toContain('cycle of types over 4 files');
@@ -186,22 +236,22 @@ it('a cycle of types may span three files, not four', () => {
 
 describe('the name of an exported type', () => {
   it.each(['class A {}', 'interface A {}', 'type A = 1;'])('is refused in a second file: %s', (declared) => {
-    expect(one({ 'base/a.ts': 'export class A {}\n', 'console/web/b.tsx': `\nexport ${declared}\n` })).toMatch(
-      /^console\/web\/b\.tsx:2 A is also exported by base\/a\.ts/,
+    expect(one({ 'core/base/a.ts': 'export class A {}\n', 'tools/console/b.tsx': `\nexport ${declared}\n` })).toMatch(
+      /^tools\/console\/b\.tsx:2 A is also exported by core\/base\/a\.ts/,
     );
   });
 
   it('may be re-exported by the seam and used privately elsewhere', () => {
     expect(
       breaches({
-        'sp/a.ts': 'export class A {}\n',
-        'sp/sp.ts': "export type { A } from './a.ts';\n",
-        'base/b.ts': 'type A = 1;\n',
+        'core/sp/a.ts': 'export class A {}\n',
+        'core/sp/sp.ts': "export type { A } from './a.ts';\n",
+        'core/base/b.ts': 'type A = 1;\n',
       }),
     ).toEqual([]);
   });
 });
 
 it('a file may be as long as its job', () => {
-  expect(breaches({ 'base/a.ts': '// x\n'.repeat(1000) })).toEqual([]);
+  expect(breaches({ 'core/base/a.ts': '// x\n'.repeat(1000) })).toEqual([]);
 });

@@ -1,7 +1,7 @@
 // The check of the keys that the manual names in its sentences.
 import { expect, test } from 'vitest';
 import { checkProseKeys } from '../../scripts/check/prose-keys.ts';
-import { ROOT } from '../../src/config/schema/schema.ts';
+import { ROOT } from '../../src/gateway/config/schema/schema.ts';
 
 const found = (page: string): string[] =>
   checkProseKeys(ROOT, new Set(['client_id']), 'a.md', page).map(({ line, text }) => `${line}: ${text}`);

@@ -13,9 +13,9 @@ test.each([
   ['e2e/command', true],
   ['e2e/docs-site', true],
   ['e2e/package', true],
-  ['sites/trials', true],
+  ['features/sites/trials', true],
   ['docs/tours', true],
-  ['bridge/nng/rules', false],
+  ['core/bridge/nng/rules', false],
   ['e2e/nng-types', false],
 ])('test/%s.test.ts uses the build: %s', (name, uses) => {
   expect(usesBuild([path.join(ROOT, `test/${name}.test.ts`)], path.join(ROOT, 'test'))).toBe(uses);

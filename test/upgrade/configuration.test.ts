@@ -1,7 +1,7 @@
 // Configurations of 0.1.0 mean the same today. The vector holds the files of its etc/, the examples of its documents
 // and the texts of its tests, each with the value of every key as 0.1.0 itself read it, defaults included.
 import { expect, test } from 'vitest';
-import { loadConfig } from '../../src/config/load.ts';
+import { loadConfig } from '../../src/gateway/config/load.ts';
 import { readVector } from './scene.ts';
 
 interface Recorded {

@@ -4,7 +4,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import mqtt from 'mqtt';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { FORMAT_VERSION } from '../../src/store/sqlite/schema.ts';
+import { FORMAT_VERSION } from '../../src/core/store/sqlite/schema.ts';
 import { gatewayProgram, KillGateway, type Program } from '../harness/kill-gateway.ts';
 import { KillRemote } from '../harness/kill-remote.ts';
 import { frameHex, HELLO, RawSp } from '../harness/raw-sp.ts';

@@ -1,6 +1,6 @@
 // What each release has stored for meters (meters.ts) goes on: its open windows, its keyed rows and its points.
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { openDatabase } from '../../src/store/sqlite/driver.ts';
+import { openDatabase } from '../../src/core/store/sqlite/driver.ts';
 import { hasInflux, TestInflux } from '../harness/influx.ts';
 import { gatewayProgram, KillGateway } from '../harness/kill-gateway.ts';
 import { metersConf, report } from './meters.ts';

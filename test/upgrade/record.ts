@@ -1,13 +1,15 @@
 // Records the data folder that a version leaves behind when it is killed: tsx test/upgrade/record.ts COMMIT. Run it
 // once for each new format of the store. For an earlier format it also tries a downgrade: that version must refuse the
 // folder, and leave it unchanged, after this tree has migrated it.
+
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { rmSync, symlinkSync } from 'node:fs';
 import path from 'node:path';
-import { FORMAT_VERSION } from '../../src/store/sqlite/schema.ts';
+import { FORMAT_VERSION } from '../../src/core/store/sqlite/schema.ts';
 import { tempFolder } from '../harness/folders.ts';
 import { gatewayProgram, KillGateway } from '../harness/kill-gateway.ts';
+import { sourceIn } from '../harness/sources.ts';
 import { dataOf, play, saveData, sceneConf } from './scene.ts';
 
 const ROOT = path.resolve(import.meta.dirname, '../..');
@@ -16,7 +18,7 @@ const tree = tempFolder();
 const input = execFileSync('git', ['archive', commit, 'src', 'package.json'], { cwd: ROOT, maxBuffer: 1 << 28 });
 execFileSync('tar', ['x', '-C', tree], { input });
 symlinkSync(path.join(ROOT, 'node_modules'), path.join(tree, 'node_modules'));
-const format: number = (await import(path.join(tree, 'src/store/sqlite/schema.ts'))).FORMAT_VERSION;
+const format: number = (await import(sourceIn(tree, 'core/store/sqlite/schema.ts'))).FORMAT_VERSION;
 const [earlier, present] = [await gatewayProgram(tree), await gatewayProgram()];
 const installed = { ...earlier };
 // Nothing listens on port 1: messages for the remote broker stay in the store.

@@ -1,9 +1,9 @@
 // What each release has left in Redis is delivered in full (redis.ts), also after a migration that was interrupted.
 import type { Redis } from 'ioredis';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { nullLog } from '../../src/base/log/log.ts';
-import { loadRedis } from '../../src/broker/aedes/parts.ts';
-import { upgradeRedis } from '../../src/broker/aedes/upgrade.ts';
+import { nullLog } from '../../src/core/base/log/log.ts';
+import { loadRedis } from '../../src/features/aedes/parts.ts';
+import { upgradeRedis } from '../../src/features/aedes/upgrade.ts';
 import { gatewayProgram, KillGateway, type Program } from '../harness/kill-gateway.ts';
 import { noRedis, startRedis, type TestRedis } from '../harness/redis.ts';
 import { type Commands, DEVICE, device, dump, load, openRedis, QUEUED, redisConf, sendHalf } from './redis.ts';

@@ -3,7 +3,7 @@
 
 import type { Redis } from 'ioredis';
 import mqtt, { type IClientOptions, type MqttClient } from 'mqtt';
-import { loadRedis } from '../../src/broker/aedes/parts.ts';
+import { loadRedis } from '../../src/features/aedes/parts.ts';
 import type { KillGateway } from '../harness/kill-gateway.ts';
 
 /** Redis commands that recreate the data, one character for each byte. */

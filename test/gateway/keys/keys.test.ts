@@ -1,7 +1,7 @@
 // Every key that a reload can change has the effect that it has after a restart, whatever other features are in use.
 // More: ALL_ROUNDS=1 ALL_KEYS=1 MIXES=500 npx vitest run test/gateway/keys. FIRST_MIX is the first seed.
 import { beforeAll, describe, expect, test } from 'vitest';
-import { configKeys } from '../../../src/gateway/manage/keys.ts';
+import { configKeys } from '../../../src/gateway/edits/keys.ts';
 import { freePort } from '../../harness/port.ts';
 import { Random } from '../../harness/random.ts';
 import { rounds, sampled } from '../../harness/rounds.ts';

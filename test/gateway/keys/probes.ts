@@ -25,7 +25,7 @@ export const UNPROBED: readonly (readonly [RegExp, string])[] = [
     'reopens the listener, as max_qos does',
   ],
   [/^mqtt\.(\w+_budget|max_client_write_buffer|send_timeout)|^broker\.coalesce/, 'shows only under load'],
-  [/^auth\.(jwt|ldap|http_auth|dynamic_security|scram_file|acl.*group)/, 'needs a service: test/auth reloads it'],
+  [/^auth\.(jwt|ldap|http_auth|dynamic_security|scram_file|acl.*group)/, 'needs a service: test/core/auth reloads it'],
   [/^auth\.acl\.rules\.\[\]\.(and|or)\./, 'the list of rules is replaced as a whole'],
   [
     /^bridges\.mqtt\.\*\.(preset|proxy_url|sas|tcp|will|conn_properties|batch|timestamps|hybrid)/,
@@ -43,13 +43,16 @@ export const UNPROBED: readonly (readonly [RegExp, string])[] = [
     'frames then have times, which differ between runs; replaces the rule, as payload does',
   ],
   [/\.(dead_letters|response_filter|subscription\.\[\]\.stored)$/, 'needs a peer that does more than these'],
-  [/^topics\.unpack_max_size/, 'needs a batch: see test/broker/admission/unpacker.test.ts'],
+  [/^topics\.unpack_max_size/, 'needs a batch: see test/core/broker/admission/unpacker.test.ts'],
   [/^proxy\.\*\.(?!limit_|max_connections|enable)/, 'the rules are built again for the next client; only counts stay'],
-  [/^upstreams\.\*\.(?!servers\.\[\]\.(addr|down|max_conns))/, 'needs several servers: see test/proxy/upstream'],
+  [
+    /^upstreams\.\*\.(?!servers\.\[\]\.(addr|down|max_conns))/,
+    'needs several servers: see test/features/proxy/upstream',
+  ],
   [/^webhook\.(pool_size|cancel_timeout|queue|proxy_url|batch\.interval)/, 'replaces the webhook, as url does'],
-  [/^tables\.|^rules\.\*\.to_table/, 'shows only in a database: test/addons/tables reloads it'],
-  [/^(sites?|remote_changes)\./, 'needs a broker and a desk: test/sites reloads it'],
-  [/^(record|sparkplug|http_server)\./, 'shows only through REST: see test/addons and test/admin'],
+  [/^tables\.|^rules\.\*\.to_table/, 'shows only in a database: test/features/tables reloads it'],
+  [/^(sites?|remote_changes)\./, 'needs a broker and a desk: test/features/sites reloads it'],
+  [/^(record|sparkplug|http_server)\./, 'shows only through REST: see test/features and test/tools/admin'],
 ];
 
 const ALL = ['$ topics', 'an ACL', '$exclusive', '$share', '$delayed'] as const;

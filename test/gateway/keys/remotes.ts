@@ -1,7 +1,7 @@
 // The far ends of bridges: an MQTT broker and an NNG peer, which note what they get and can be out of reach.
 import type { Socket } from 'node:net';
 import type { ISubscription, Packet } from 'mqtt-packet';
-import { matches } from '../../../src/mqtt/topic.ts';
+import { matches } from '../../../src/core/mqtt/topic.ts';
 import { TestClient } from '../../harness/client.ts';
 import { messageText, type Scene } from './client.ts';
 

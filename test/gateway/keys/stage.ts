@@ -10,7 +10,7 @@ import type { Duplex } from 'node:stream';
 import { setImmediate as turn } from 'node:timers/promises';
 import { vi } from 'vitest';
 import { createWebSocketStream, WebSocket } from 'ws';
-import { loadConfig } from '../../../src/config/load.ts';
+import { loadConfig } from '../../../src/gateway/config/load.ts';
 import { Gateway } from '../../../src/gateway/gateway.ts';
 import { FakeClock } from '../../harness/clock.ts';
 import { tempFolder } from '../../harness/folders.ts';

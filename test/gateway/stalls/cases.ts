@@ -4,7 +4,7 @@ import { createServer as createHttpServer } from 'node:http';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
 import { Worker } from 'node:worker_threads';
 import { expect, onTestFinished, vi } from 'vitest';
-import { runCli } from '../../../src/cli/cli.ts';
+import { runCli } from '../../../src/tools/cli/cli.ts';
 import { FakeClock } from '../../harness/clock.ts';
 import { testGateway } from '../../harness/gateway.ts';
 import { fakeIo } from '../../harness/io.ts';

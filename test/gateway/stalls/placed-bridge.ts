@@ -1,5 +1,5 @@
 // A gateway on the fake clock with one NNG bridge, whose peers are on simulated machines.
-import type { Connection, ListenerOptions } from '../../../src/transport/transport.ts';
+import type { Connection, ListenerOptions } from '../../../src/core/transport/transport.ts';
 import { placeListeners, placePeers } from '../../harness/placed-connection.ts';
 import { HELLO } from '../../harness/raw-sp.ts';
 import { StallRig } from './cases.ts';

@@ -1,7 +1,7 @@
 // The table of "degraded" in docs/guides/monitoring.md, over every kind of NNG bridge, and what a silent peer costs.
 // The peers' machines are simulated. stalls.test.ts has the first row, and test/search/places has real lines.
 import { describe, expect, test } from 'vitest';
-import { PHRASES } from '../../../src/base/text/phrases.ts';
+import { PHRASES } from '../../../src/core/base/text/phrases.ts';
 import { bridgeOf, KINDS, type Kind, SENDING, SPOOL, upTo } from './placed-bridge.ts';
 
 describe.for([...SENDING, 'req'] as const)('messages that wait in the queue of %s are stalled after 30 s', (kind) => {

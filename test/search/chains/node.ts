@@ -1,10 +1,10 @@
 // One gateway of a chain, with the store that outlives it: the disk of disk.ts, or a real PostgreSQL.
 import { randomUUID } from 'node:crypto';
-import type { Clock } from '../../../src/base/clock.ts';
-import type { ClusterRole } from '../../../src/gateway/features/cluster/role.ts';
+import type { Clock } from '../../../src/core/base/clock.ts';
+import { PostgresConnection } from '../../../src/features/standby/connection.ts';
+import { Lease, type Tenure } from '../../../src/features/standby/lease.ts';
+import type { ClusterRole } from '../../../src/features/standby/part/role.ts';
 import type { Gateway } from '../../../src/gateway/gateway.ts';
-import { PostgresConnection } from '../../../src/store/postgres/connection.ts';
-import { Lease, type Tenure } from '../../../src/store/postgres/lease.ts';
 import { Disk } from '../model/disk.ts';
 import type { Build } from './build.ts';
 

@@ -1,8 +1,8 @@
 // Batches keep their order when the hub's disk refuses some of them, and when the line breaks.
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { SeenSerials } from '../../../src/broker/admission/serials.ts';
-import { NOTICE_PACKET_ID } from '../../../src/mqtt/codec/batch.ts';
-import { encodePublish } from '../../../src/mqtt/codec/publish.ts';
+import { SeenSerials } from '../../../src/core/broker/admission/serials.ts';
+import { NOTICE_PACKET_ID } from '../../../src/core/mqtt/codec/batch.ts';
+import { encodePublish } from '../../../src/core/mqtt/codec/publish.ts';
 import { batched, batchOf } from '../../harness/batches.ts';
 import type { Copy } from '../model/flows/device.ts';
 import { type CrashChain, PICTURE } from './chain.ts';

@@ -1,7 +1,7 @@
 // One seeded run of the crash tests: a chain, traffic whose acknowledgements wait, disks that fail or are full,
 // slow commits, outages, and lines that break or lose an answer. At drawn steps a gateway is killed, stopped or
 // reloaded, often with an edited configuration. judge.ts has the invariants, which must hold after each round.
-import { encodePublish } from '../../../src/mqtt/codec/publish.ts';
+import { encodePublish } from '../../../src/core/mqtt/codec/publish.ts';
 import { batched, batchOf } from '../../harness/batches.ts';
 import { Random } from '../../harness/random.ts';
 import {

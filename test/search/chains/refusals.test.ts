@@ -1,6 +1,6 @@
 // Refused means not delivered: single stories of a disk that fails, on the gateways of a chain.
 import { describe, expect, test } from 'vitest';
-import { QUOTA_EXCEEDED } from '../../../src/mqtt/reason.ts';
+import { QUOTA_EXCEEDED } from '../../../src/core/mqtt/reason.ts';
 import { sampled } from '../../harness/rounds.ts';
 import type { Copy, Device, Outgoing } from '../model/flows/device.ts';
 import type { CrashChain } from './chain.ts';

@@ -5,7 +5,7 @@
 //   down4/#, down5/# publishers at mosquitto -> the same bridges -> a durable subscriber at the gateway
 //   work/#           a publisher at the gateway -> push bridge with a spool -> a connected worker, slow at times
 //   will/#           clients that leave without DISCONNECT -> a durable subscriber at the gateway
-import type { SpSocket } from '../../../src/sp/sp.ts';
+import type { SpSocket } from '../../../src/core/sp/sp.ts';
 import { FlappyLink } from '../../harness/flappy-link.ts';
 import { KillClient } from '../../harness/kill-client.ts';
 import type { Companion, KillCrew } from '../../harness/kill-crew.ts';

@@ -1,7 +1,7 @@
 // Fault injection for two aedes gateways that share one Redis (appendfsync always) under traffic. Clients reconnect
 // automatically to either gateway. Called by test/e2e/chaos.test.ts and test/search/chaos/run.ts.
 import { setTimeout as pause } from 'node:timers/promises';
-import type { Qos } from '../../../src/mqtt/packet.ts';
+import type { Qos } from '../../../src/core/mqtt/packet.ts';
 import { FlappyLink } from '../../harness/flappy-link.ts';
 import type { KillClient } from '../../harness/kill-client.ts';
 import { receiver } from '../../harness/kill-crew.ts';

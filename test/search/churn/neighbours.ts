@@ -3,8 +3,8 @@
 import { once } from 'node:events';
 import http from 'node:http';
 import { connect, createServer, type Socket } from 'node:net';
-import { PacketCutter } from '../../../src/mqtt/codec/cutter.ts';
-import { PUBLISH } from '../../../src/mqtt/packet-type.ts';
+import { PacketCutter } from '../../../src/core/mqtt/codec/cutter.ts';
+import { PUBLISH } from '../../../src/core/mqtt/packet-type.ts';
 import { freePort } from '../../harness/port.ts';
 import { frameHex, HELLO } from '../../harness/raw-sp.ts';
 

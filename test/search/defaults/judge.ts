@@ -1,6 +1,6 @@
 // What a receiver is owed and has got. It may miss messages only if so much has waited that room was short, and only as
 // many as did not fit.
-import { loadConfig } from '../../../src/config/load.ts';
+import { loadConfig } from '../../../src/gateway/config/load.ts';
 import { sessionLimits } from '../../../src/gateway/options.ts';
 import type { Scene } from './scene.ts';
 

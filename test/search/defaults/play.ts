@@ -1,7 +1,7 @@
 // Plays a scene on a gateway in a child process, and returns the judge's complaints.
 import { rmSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { errorText } from '../../../src/base/errors.ts';
+import { errorText } from '../../../src/core/base/errors.ts';
 import { KillGateway, type Program } from '../../harness/kill-gateway.ts';
 import { poll } from '../../harness/wait.ts';
 import { Account, excuseOutage, roomFor } from './judge.ts';

@@ -4,8 +4,8 @@ import { existsSync } from 'node:fs';
 import { createServer as createHttpServer } from 'node:http';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
-import { dial, type NngSocket } from '../../../src/library/nng/nng.ts';
-import { openDatabase } from '../../../src/store/sqlite/driver.ts';
+import { openDatabase } from '../../../src/core/store/sqlite/driver.ts';
+import { dial, type NngSocket } from '../../../src/tools/library/nng/nng.ts';
 import { TestClient } from '../../harness/client.ts';
 import type { ReceiverKind } from './scene.ts';
 

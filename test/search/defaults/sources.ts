@@ -1,7 +1,7 @@
 // Each kind of source: the keys that it needs, and how it gets a burst into the gateway, on the topic in/<kind>.
 import { connect, createServer, type Socket } from 'node:net';
 import { pipeline } from 'node:stream';
-import { dial } from '../../../src/library/nng/nng.ts';
+import { dial } from '../../../src/tools/library/nng/nng.ts';
 import { TestClient } from '../../harness/client.ts';
 import { testGateway } from '../../harness/gateway.ts';
 import { until, untilCount } from '../../harness/wait.ts';

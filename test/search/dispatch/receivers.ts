@@ -1,19 +1,19 @@
 // The far ends of the dispatch contract: a remote broker, an HTTP service, a pull0 peer and a rep0 worker that all
 // follow one behaviour. They speak their protocols over memory connections; the service replaces HttpClient.send().
 
-import type { Clock } from '../../../src/base/clock.ts';
-import { encodeAck } from '../../../src/mqtt/codec/ack.ts';
-import { type BatchedMessage, decodeBatch, isChained } from '../../../src/mqtt/codec/batch.ts';
-import { newFrame } from '../../../src/mqtt/codec/codec.ts';
-import { readFrame } from '../../../src/mqtt/codec/frame.ts';
-import { decodePacket, encodePacket } from '../../../src/mqtt/codec/packet.ts';
-import { decodePublish, newScan } from '../../../src/mqtt/codec/publish.ts';
-import { Publication } from '../../../src/mqtt/message.ts';
-import type { Version } from '../../../src/mqtt/packet.ts';
-import * as types from '../../../src/mqtt/packet-type.ts';
-import type { HttpCall, HttpResult } from '../../../src/outbound/http.ts';
-import { memoryPair } from '../../../src/transport/memory.ts';
-import type { Connection } from '../../../src/transport/transport.ts';
+import type { Clock } from '../../../src/core/base/clock.ts';
+import { encodeAck } from '../../../src/core/mqtt/codec/ack.ts';
+import { type BatchedMessage, decodeBatch, isChained } from '../../../src/core/mqtt/codec/batch.ts';
+import { newFrame } from '../../../src/core/mqtt/codec/codec.ts';
+import { readFrame } from '../../../src/core/mqtt/codec/frame.ts';
+import { decodePacket, encodePacket } from '../../../src/core/mqtt/codec/packet.ts';
+import { decodePublish, newScan } from '../../../src/core/mqtt/codec/publish.ts';
+import { Publication } from '../../../src/core/mqtt/message.ts';
+import type { Version } from '../../../src/core/mqtt/packet.ts';
+import * as types from '../../../src/core/mqtt/packet-type.ts';
+import type { HttpCall, HttpResult } from '../../../src/core/outbound/http.ts';
+import { memoryPair } from '../../../src/core/transport/memory.ts';
+import type { Connection } from '../../../src/core/transport/transport.ts';
 import { CLIENT } from '../../harness/stub-broker.ts';
 
 /** ignores: it does not answer the message. mute: from then on it answers nothing on that connection. */

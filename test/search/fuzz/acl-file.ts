@@ -1,11 +1,11 @@
 // Fuzz target: ACL files. Invariants: a file loads or is refused with its line; verdicts match a naive rule-by-rule
 // evaluation with the reference matcher; explain() agrees; a filter that a client may read from is never reported as
 // matching nothing.
-import { AclFile } from '../../../src/auth/acl/file.ts';
-import { READ, WRITE } from '../../../src/auth/acl/tree.ts';
-import { textFile } from '../../../src/auth/text-file.ts';
-import { GatewayError } from '../../../src/base/errors.ts';
-import { isTopicName, matches } from '../../../src/mqtt/topic.ts';
+import { AclFile } from '../../../src/core/auth/acl/file.ts';
+import { READ, WRITE } from '../../../src/core/auth/acl/tree.ts';
+import { textFile } from '../../../src/core/auth/text-file.ts';
+import { GatewayError } from '../../../src/core/base/errors.ts';
+import { isTopicName, matches } from '../../../src/core/mqtt/topic.ts';
 import type { FuzzTarget } from '../../harness/fuzz.ts';
 import type { Random } from '../../harness/random.ts';
 

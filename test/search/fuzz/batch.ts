@@ -2,8 +2,8 @@
 // checksum, as the records of one. Invariants: it never throws, and what it decodes survives a round trip.
 import assert from 'node:assert/strict';
 import { inflateSync } from 'node:zlib';
-import { decodeBatch } from '../../../src/mqtt/codec/batch.ts';
-import { withTime } from '../../../src/mqtt/time-property.ts';
+import { decodeBatch } from '../../../src/core/mqtt/codec/batch.ts';
+import { withTime } from '../../../src/core/mqtt/time-property.ts';
 import { batched, batchOf, rawBatch } from '../../harness/batches.ts';
 import type { ByteTarget } from '../../harness/fuzz.ts';
 

@@ -1,6 +1,6 @@
 // Fuzz target: a whole broker, fed by one client with mutated packets in pieces, while another watches. Invariants: no
 // internal error for any input; the watcher is served afterwards.
-import type { Version } from '../../../src/mqtt/packet.ts';
+import type { Version } from '../../../src/core/mqtt/packet.ts';
 import type { FuzzTarget } from '../../harness/fuzz.ts';
 import { bytes, loadVectors, type PacketVector, packetFiles } from '../../harness/packets.ts';
 import type { Random } from '../../harness/random.ts';

@@ -2,10 +2,10 @@
 // Fuzz target: configuration texts in HOCON and TOML. Invariants: a tree or a ConfigError, never another error;
 // anything that loads can be printed, and Object.prototype is unchanged.
 
-import { treeOf } from '../../../src/config/load.ts';
-import { ConfigError } from '../../../src/config/problem.ts';
-import { ROOT } from '../../../src/config/schema/schema.ts';
-import { Sink } from '../../../src/config/sink.ts';
+import { treeOf } from '../../../src/gateway/config/load.ts';
+import { ConfigError } from '../../../src/gateway/config/problem.ts';
+import { ROOT } from '../../../src/gateway/config/schema/schema.ts';
+import { Sink } from '../../../src/gateway/config/sink.ts';
 import type { FuzzTarget } from '../../harness/fuzz.ts';
 import type { Random } from '../../harness/random.ts';
 

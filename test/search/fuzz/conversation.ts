@@ -2,11 +2,11 @@
 // broker, and at a proxy that routes by topic to two brokers. Invariants: no internal error; every packet that a client
 // gets is well-formed and within the limits it has set; nothing denied is delivered; a new client is served afterwards.
 import assert from 'node:assert/strict';
-import type { AckPacket, ConnectPacket } from '../../../src/mqtt/packet.ts';
-import * as types from '../../../src/mqtt/packet-type.ts';
-import { Proxies } from '../../../src/proxy/proxies.ts';
-import { MemoryNetwork } from '../../../src/transport/memory.ts';
-import type { Connection } from '../../../src/transport/transport.ts';
+import type { AckPacket, ConnectPacket } from '../../../src/core/mqtt/packet.ts';
+import * as types from '../../../src/core/mqtt/packet-type.ts';
+import { MemoryNetwork } from '../../../src/core/transport/memory.ts';
+import type { Connection } from '../../../src/core/transport/transport.ts';
+import { Proxies } from '../../../src/features/proxy/proxies.ts';
 import { type FuzzTarget, pieces } from '../../harness/fuzz.ts';
 import { type AnyPacket, encodeAny } from '../../harness/packets.ts';
 import {

@@ -1,19 +1,19 @@
 // Fuzz targets for JSON: payloads, rep requests, accounts, bodies of the REST API, lists of servers, exports of a
 // store. Each checks that only the reader's own error is thrown, plus the invariants in its comment.
 import assert from 'node:assert/strict';
-import { numberIn } from '../../../src/addons/archive/number.ts';
-import { parseJson as parseBody } from '../../../src/admin/http/body.ts';
-import { answerAll } from '../../../src/auth/accounts/commands.ts';
-import { BookDraft } from '../../../src/auth/accounts/draft.ts';
-import { isRecord, parseJson } from '../../../src/base/text/json.ts';
-import { publishOf } from '../../../src/bridge/nng/incoming.ts';
-import { compileSchema } from '../../../src/broker/policy/json-schema.ts';
-import { finishImport, tellLine } from '../../../src/cli/store/lines.ts';
-import { readMqttBridge, readNng, readRule } from '../../../src/config/documents.ts';
-import { BookError, bookText, parseBook } from '../../../src/formats/accounts-file.ts';
-import { fillFromJson, parseTemplate } from '../../../src/mqtt/template.ts';
-import { listedServers } from '../../../src/proxy/discovery/listed.ts';
-import { memoryJournal } from '../../../src/store/memory.ts';
+import { isRecord, parseJson } from '../../../src/core/base/text/json.ts';
+import { publishOf } from '../../../src/core/bridge/nng/incoming.ts';
+import { compileSchema } from '../../../src/core/broker/policy/json-schema.ts';
+import { BookError, bookText, parseBook } from '../../../src/core/credentials/accounts-file.ts';
+import { fillFromJson, parseTemplate } from '../../../src/core/mqtt/template.ts';
+import { memoryJournal } from '../../../src/core/store/memory.ts';
+import { answerAll } from '../../../src/features/accounts/commands.ts';
+import { BookDraft } from '../../../src/features/accounts/draft.ts';
+import { listedServers } from '../../../src/features/proxy/discovery/listed.ts';
+import { numberIn } from '../../../src/features/recording/number.ts';
+import { readMqttBridge, readNng, readRule } from '../../../src/gateway/config/documents.ts';
+import { parseJson as parseBody } from '../../../src/tools/admin/http/body.ts';
+import { finishImport, tellLine } from '../../../src/tools/cli/store/lines.ts';
 import { taking } from '../../harness/bridges.ts';
 import { type ByteTarget, unless } from '../../harness/fuzz.ts';
 import { RepBench } from '../../harness/rep-bench.ts';

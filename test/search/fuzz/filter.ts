@@ -1,7 +1,7 @@
 // Fuzz target: filters as sets. Invariants, checked with the reference matcher over random topics: a filter that covers
 // another matches all that it matches; the intersection of two matches exactly what both match.
-import { isTopicFilter, isTopicName, matches } from '../../../src/mqtt/topic.ts';
-import { covers, intersect } from '../../../src/mqtt/topic-sets.ts';
+import { isTopicFilter, isTopicName, matches } from '../../../src/core/mqtt/topic.ts';
+import { covers, intersect } from '../../../src/core/mqtt/topic-sets.ts';
 import type { FuzzTarget } from '../../harness/fuzz.ts';
 import type { Random } from '../../harness/random.ts';
 

@@ -2,13 +2,13 @@
 // proxy's output is read with the broker's decoder. Invariants: no topic leaves the prefix or passes `deny`; of a
 // client that sends whole packets only whole packets arrive, payloads unchanged; the client gets CONNACK first.
 import assert from 'node:assert/strict';
-import { ProtocolError } from '../../../src/base/errors.ts';
-import { parseDelayed } from '../../../src/broker/policy/delayed-topic.ts';
-import type { Version } from '../../../src/mqtt/packet.ts';
-import { CONNACK, PUBLISH, SUBACK, SUBSCRIBE } from '../../../src/mqtt/packet-type.ts';
-import { EXCLUSIVE_PREFIX, matches, parseShare } from '../../../src/mqtt/topic.ts';
-import { ClientFilter, compileFilter } from '../../../src/proxy/inspect/filter.ts';
-import { FilterGuard } from '../../../src/proxy/inspect/guard.ts';
+import { ProtocolError } from '../../../src/core/base/errors.ts';
+import { parseDelayed } from '../../../src/core/broker/policy/delayed-topic.ts';
+import type { Version } from '../../../src/core/mqtt/packet.ts';
+import { CONNACK, PUBLISH, SUBACK, SUBSCRIBE } from '../../../src/core/mqtt/packet-type.ts';
+import { EXCLUSIVE_PREFIX, matches, parseShare } from '../../../src/core/mqtt/topic.ts';
+import { ClientFilter, compileFilter } from '../../../src/features/proxy/inspect/filter.ts';
+import { FilterGuard } from '../../../src/features/proxy/inspect/guard.ts';
 import { FakeClock } from '../../harness/clock.ts';
 import { type FuzzTarget, pieces, unless } from '../../harness/fuzz.ts';
 import { type AnyPacket, encodeAny } from '../../harness/packets.ts';

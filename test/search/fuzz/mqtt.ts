@@ -1,10 +1,10 @@
 // Well-formed MQTT packets over few topics and packet ids, so that they interact, and a strict reader of streams. Used
 // by the targets that hold conversations.
-import type { SendingSide } from '../../../src/mqtt/codec/codec.ts';
-import { PacketCutter } from '../../../src/mqtt/codec/cutter.ts';
-import type { Qos, Version } from '../../../src/mqtt/packet.ts';
-import * as types from '../../../src/mqtt/packet-type.ts';
-import type { Properties } from '../../../src/mqtt/property.ts';
+import type { SendingSide } from '../../../src/core/mqtt/codec/codec.ts';
+import { PacketCutter } from '../../../src/core/mqtt/codec/cutter.ts';
+import type { Qos, Version } from '../../../src/core/mqtt/packet.ts';
+import * as types from '../../../src/core/mqtt/packet-type.ts';
+import type { Properties } from '../../../src/core/mqtt/property.ts';
 import { type AnyPacket, decodeFrame, type PublishPacket } from '../../harness/packets.ts';
 import type { Random } from '../../harness/random.ts';
 

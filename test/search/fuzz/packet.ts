@@ -1,8 +1,8 @@
 // Fuzz target: any packet of any version from either side, made by mutating the packet vectors, or random. Invariants:
 // nothing but ProtocolError is thrown, nothing past the packet is read, and a decoded packet survives a round trip.
-import { ProtocolError } from '../../../src/base/errors.ts';
-import type { Version } from '../../../src/mqtt/packet.ts';
-import { writeVarint } from '../../../src/mqtt/varint.ts';
+import { ProtocolError } from '../../../src/core/base/errors.ts';
+import type { Version } from '../../../src/core/mqtt/packet.ts';
+import { writeVarint } from '../../../src/core/mqtt/varint.ts';
 import { type FuzzTarget, unless } from '../../harness/fuzz.ts';
 import { outcome } from '../../harness/outcome.ts';
 import {

@@ -1,15 +1,15 @@
 // Fuzz target: password files, SCRAM files, SCRAM messages. Invariants: damaged input is refused with file and line and
 // without any of its text; a SCRAM conversation never throws and never accepts a response made without the password.
-import { Gate } from '../../../src/auth/gate.ts';
-import { FailureLimits } from '../../../src/auth/limits.ts';
-import { parsePasswordFile } from '../../../src/auth/password-file.ts';
-import { ScramMethod } from '../../../src/auth/scram/exchange.ts';
-import { parseScram, parseScramFile } from '../../../src/auth/scram/scram.ts';
-import { textFile } from '../../../src/auth/text-file.ts';
-import { systemClock } from '../../../src/base/clock.ts';
-import { GatewayError } from '../../../src/base/errors.ts';
-import { nullLog } from '../../../src/base/log/log.ts';
-import { credentials } from '../../auth/support.ts';
+import { Gate } from '../../../src/core/auth/gate.ts';
+import { FailureLimits } from '../../../src/core/auth/limits.ts';
+import { parsePasswordFile } from '../../../src/core/auth/password-file.ts';
+import { textFile } from '../../../src/core/auth/text-file.ts';
+import { systemClock } from '../../../src/core/base/clock.ts';
+import { GatewayError } from '../../../src/core/base/errors.ts';
+import { nullLog } from '../../../src/core/base/log/log.ts';
+import { ScramMethod } from '../../../src/features/scram/exchange.ts';
+import { parseScram, parseScramFile } from '../../../src/features/scram/scram.ts';
+import { credentials } from '../../core/auth/support.ts';
 import type { FuzzTarget } from '../../harness/fuzz.ts';
 import type { Random } from '../../harness/random.ts';
 

@@ -1,8 +1,8 @@
 // Fuzz target: property blocks for every packet type. Invariants: only ProtocolError, bounds, and a decoded block
 // encodes to its stated size and survives a round trip.
-import { ProtocolError } from '../../../src/base/errors.ts';
-import { decodeProperties, encodeProperties, propertiesBytes } from '../../../src/mqtt/codec/property.ts';
-import { PROPERTIES } from '../../../src/mqtt/property.ts';
+import { ProtocolError } from '../../../src/core/base/errors.ts';
+import { decodeProperties, encodeProperties, propertiesBytes } from '../../../src/core/mqtt/codec/property.ts';
+import { PROPERTIES } from '../../../src/core/mqtt/property.ts';
 import type { FuzzTarget } from '../../harness/fuzz.ts';
 import type { Random } from '../../harness/random.ts';
 

@@ -1,17 +1,17 @@
 // Fuzz target: the first bytes of a client at the proxy. CONNECT packets, damaged or not, in chunks: accepted ones must
 // decode, and rewritten ones must differ only in the replaced fields. ClientHello and packet streams may only throw
 // ProtocolError.
-import { ProtocolError } from '../../../src/base/errors.ts';
-import { newFrame } from '../../../src/mqtt/codec/codec.ts';
-import { ConnectError, decodeConnect, encodeConnect } from '../../../src/mqtt/codec/connect.ts';
-import { readFrame } from '../../../src/mqtt/codec/frame.ts';
-import { helloName } from '../../../src/proxy/connect/client-hello.ts';
-import { takeConnect } from '../../../src/proxy/connect/facts.ts';
-import { readLayout } from '../../../src/proxy/connect/layout.ts';
-import { Preread } from '../../../src/proxy/connect/preread.ts';
-import { compileSet, rewriteConnect } from '../../../src/proxy/connect/rewrite.ts';
-import { ClientFilter, compileFilter } from '../../../src/proxy/inspect/filter.ts';
-import { Inspector } from '../../../src/proxy/inspect/inspect.ts';
+import { ProtocolError } from '../../../src/core/base/errors.ts';
+import { newFrame } from '../../../src/core/mqtt/codec/codec.ts';
+import { ConnectError, decodeConnect, encodeConnect } from '../../../src/core/mqtt/codec/connect.ts';
+import { readFrame } from '../../../src/core/mqtt/codec/frame.ts';
+import { helloName } from '../../../src/features/proxy/connect/client-hello.ts';
+import { takeConnect } from '../../../src/features/proxy/connect/facts.ts';
+import { readLayout } from '../../../src/features/proxy/connect/layout.ts';
+import { Preread } from '../../../src/features/proxy/connect/preread.ts';
+import { compileSet, rewriteConnect } from '../../../src/features/proxy/connect/rewrite.ts';
+import { ClientFilter, compileFilter } from '../../../src/features/proxy/inspect/filter.ts';
+import { Inspector } from '../../../src/features/proxy/inspect/inspect.ts';
 import { type FuzzTarget, unless } from '../../harness/fuzz.ts';
 import { connectBytes, connectPacket, facts, OPEN_FILTER } from '../../harness/proxy-parts.ts';
 import type { Random } from '../../harness/random.ts';

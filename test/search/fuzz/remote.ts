@@ -6,7 +6,7 @@
 // refused, or has ended as many connections on its own as docs/concepts/queues.md allows for a dead letter.
 import assert from 'node:assert/strict';
 import { parser } from 'mqtt-packet';
-import type { AckPacket } from '../../../src/mqtt/packet.ts';
+import type { AckPacket } from '../../../src/core/mqtt/packet.ts';
 import {
   DISCONNECT,
   PINGREQ,
@@ -16,9 +16,9 @@ import {
   PUBREC,
   PUBREL,
   SUBACK,
-} from '../../../src/mqtt/packet-type.ts';
-import type { Properties } from '../../../src/mqtt/property.ts';
-import type { Connection } from '../../../src/transport/transport.ts';
+} from '../../../src/core/mqtt/packet-type.ts';
+import type { Properties } from '../../../src/core/mqtt/property.ts';
+import type { Connection } from '../../../src/core/transport/transport.ts';
 import type { FuzzTarget } from '../../harness/fuzz.ts';
 import { MqttBench, mqttForward, mqttSubscription, type Received, type RemoteCall } from '../../harness/mqtt-remote.ts';
 import { encodeAny } from '../../harness/packets.ts';

@@ -6,7 +6,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { parseArgs } from 'node:util';
 import { Worker } from 'node:worker_threads';
-import { processCpuMs } from '../../../src/base/clock.ts';
+import { processCpuMs } from '../../../src/core/base/clock.ts';
 import { bundle } from '../../harness/instrument.ts';
 import { feed, LONGEST_INPUT } from './engine/input.ts';
 import type { Outcome, Setup } from './engine/worker.ts';

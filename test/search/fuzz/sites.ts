@@ -2,9 +2,9 @@
 // each listed site fits the schema of the REST API.
 import assert from 'node:assert/strict';
 import * as v from 'valibot';
-import { decodeReply, encodeReply } from '../../../src/admin/sites/protocol.ts';
-import { SITE_ROW } from '../../../src/admin/sites/report.ts';
-import { SiteRoster } from '../../../src/admin/sites/roster.ts';
+import { decodeReply, encodeReply } from '../../../src/features/sites/protocol.ts';
+import { SITE_ROW } from '../../../src/features/sites/report.ts';
+import { SiteRoster } from '../../../src/features/sites/roster.ts';
 import { FakeClock } from '../../harness/clock.ts';
 import type { ByteTarget } from '../../harness/fuzz.ts';
 

@@ -1,7 +1,7 @@
 // Fuzz target: SP streams, greeting and frames, valid or damaged. Invariants: nothing is thrown; however the bytes are
 // cut, bodies and fault match a naive parse of the whole stream; no body is larger than the limit; all valid input is
 // accepted.
-import { GreetingReader, SpFrameReader, writeFrameHeader } from '../../../src/sp/wire.ts';
+import { GreetingReader, SpFrameReader, writeFrameHeader } from '../../../src/core/sp/wire.ts';
 import type { FuzzTarget } from '../../harness/fuzz.ts';
 import type { Random } from '../../harness/random.ts';
 

@@ -2,15 +2,15 @@
 // reading and leave, while its owner sends, asks and answers. Invariants: nothing is thrown; no body is above the
 // limit; peers get a greeting and whole frames; each request ends exactly once; no pipe outlives its peer.
 import assert from 'node:assert/strict';
-import { BlockPool } from '../../../src/base/bytes/writer.ts';
-import { Turn } from '../../../src/base/flow/turn.ts';
+import { BlockPool } from '../../../src/core/base/bytes/writer.ts';
+import { Turn } from '../../../src/core/base/flow/turn.ts';
+import { nativeDriver } from '../../../src/core/sp/native.ts';
+import { PROTOCOLS } from '../../../src/core/sp/protocol.ts';
+import type { Protocol, SendReply, SpSocket } from '../../../src/core/sp/sp.ts';
+import { SpFrameReader } from '../../../src/core/sp/wire.ts';
+import { MemoryNetwork } from '../../../src/core/transport/memory.ts';
+import type { Connection } from '../../../src/core/transport/transport.ts';
 import { spTransports } from '../../../src/gateway/transports.ts';
-import { nativeDriver } from '../../../src/sp/native.ts';
-import { PROTOCOLS } from '../../../src/sp/protocol.ts';
-import type { Protocol, SendReply, SpSocket } from '../../../src/sp/sp.ts';
-import { SpFrameReader } from '../../../src/sp/wire.ts';
-import { MemoryNetwork } from '../../../src/transport/memory.ts';
-import type { Connection } from '../../../src/transport/transport.ts';
 import { FakeClock } from '../../harness/clock.ts';
 import { type FuzzTarget, pieces } from '../../harness/fuzz.ts';
 import { settled } from '../../harness/proxy-parts.ts';

@@ -2,11 +2,11 @@
 // thrown; memory stays within its bound and is all given back; no device is online without its node; everything can be
 // shown.
 
-import { Entity } from '../../../src/addons/sparkplug/entity.ts';
-import { Inventory } from '../../../src/addons/sparkplug/inventory.ts';
-import { preview } from '../../../src/addons/sparkplug/reading.ts';
-import { Tracker } from '../../../src/addons/sparkplug/tracker.ts';
-import { Metrics } from '../../../src/base/metrics.ts';
+import { Metrics } from '../../../src/core/base/metrics.ts';
+import { Entity } from '../../../src/features/sparkplug/entity.ts';
+import { Inventory } from '../../../src/features/sparkplug/inventory.ts';
+import { preview } from '../../../src/features/sparkplug/reading.ts';
+import { Tracker } from '../../../src/features/sparkplug/tracker.ts';
 import { FakeClock } from '../../harness/clock.ts';
 import type { FuzzTarget } from '../../harness/fuzz.ts';
 import type { Random } from '../../harness/random.ts';

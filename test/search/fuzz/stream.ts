@@ -1,8 +1,8 @@
 // Fuzz target: a stream of packets cut into chunks anywhere. Invariants: the reader finds the same packets, or the same
 // refusal at the same place, however the stream was cut; frames never reach past the available bytes.
-import { ProtocolError } from '../../../src/base/errors.ts';
-import { newFrame } from '../../../src/mqtt/codec/codec.ts';
-import { readFrame } from '../../../src/mqtt/codec/frame.ts';
+import { ProtocolError } from '../../../src/core/base/errors.ts';
+import { newFrame } from '../../../src/core/mqtt/codec/codec.ts';
+import { readFrame } from '../../../src/core/mqtt/codec/frame.ts';
 import type { FuzzTarget } from '../../harness/fuzz.ts';
 import { bytes, loadVectors, type PacketVector, packetFiles } from '../../harness/packets.ts';
 import type { Random } from '../../harness/random.ts';

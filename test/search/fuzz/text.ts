@@ -1,6 +1,6 @@
 // Fuzz target: strings. Invariants: readText accepts the same input as the platform's strict decoder, except U+0000.
-import { ProtocolError } from '../../../src/base/errors.ts';
-import { readText } from '../../../src/mqtt/codec/text.ts';
+import { ProtocolError } from '../../../src/core/base/errors.ts';
+import { readText } from '../../../src/core/mqtt/codec/text.ts';
 import type { FuzzTarget } from '../../harness/fuzz.ts';
 import type { Random } from '../../harness/random.ts';
 

@@ -1,6 +1,13 @@
 // Fuzz target: topics, filters, shares. Invariants: nothing is thrown; a Topic Name is a filter that matches only
 // itself; splitting and rejoining a shared filter gives the original.
-import { exceedsLevels, isTopicFilter, isTopicName, levels, matches, parseShare } from '../../../src/mqtt/topic.ts';
+import {
+  exceedsLevels,
+  isTopicFilter,
+  isTopicName,
+  levels,
+  matches,
+  parseShare,
+} from '../../../src/core/mqtt/topic.ts';
 import type { FuzzTarget } from '../../harness/fuzz.ts';
 import type { Random } from '../../harness/random.ts';
 

@@ -3,7 +3,7 @@
 import assert from 'node:assert';
 import type { Writable } from 'node:stream';
 import * as ws from 'ws';
-import { BINARY, CLOSE, encodeFrame, FrameDecoder, PING, PONG } from '../../../src/transport/ws/frames.ts';
+import { BINARY, CLOSE, encodeFrame, FrameDecoder, PING, PONG } from '../../../src/core/transport/ws/frames.ts';
 import type { FuzzTarget } from '../../harness/fuzz.ts';
 import type { Random } from '../../harness/random.ts';
 

@@ -133,7 +133,7 @@ export const GUESSES: readonly Guess[] = [
   guess('a failure is final', '«atMs >= (this.flakyUntilMs.get(failure) ?? 0)»', 'a dead letter [exception 10]'),
   guess('a run of messages is bad', '«clock.mono() - this.openedMs > SINGLE_PROBES_MS»', 'order [exception 9]'),
 
-  // These need real sockets, and are tested with them in test/transport and test/search/releases.
+  // These need real sockets, and are tested with them in test/core/transport and test/search/releases.
   guess('connections come in a storm', '«++this.streak.count >= STORM_COUNT»', 'time', []),
   guess('a waiting peer is about to give up', '«(queue.peek()?.sinceMs ?? 0) < lateMs»', 'time', []),
   guess(

@@ -1,6 +1,6 @@
 // The chains and simulators under forced guesses. Delay is free, and progress is judged after the forcing has ended.
-import { judgeProgress } from '../../bridge/mqtt/line/progress.ts';
-import { Tunnel } from '../../bridge/mqtt/line/tunnel.ts';
+import { judgeProgress } from '../../features/uplinks/line/progress.ts';
+import { Tunnel } from '../../features/uplinks/line/tunnel.ts';
 import { playChain } from '../chains/play.ts';
 import { ChainSite } from '../chains/site.ts';
 import { World } from '../dispatch/world.ts';

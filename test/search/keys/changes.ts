@@ -1,5 +1,5 @@
 // The keys below a block of the schema, and other values for each of them.
-import type { Key } from '../../../src/config/schema/key.ts';
+import type { Key } from '../../../src/gateway/config/schema/key.ts';
 
 /** A configuration as JSON. */
 // biome-ignore lint/suspicious/noExplicitAny: any node of the document

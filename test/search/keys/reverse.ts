@@ -3,7 +3,7 @@
 import { writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
-import type { Loaded } from '../../../src/config/config.ts';
+import type { Loaded } from '../../../src/gateway/config/config.ts';
 import { type Doc, documentOf, type Leaf, leavesOf, type Path, valueAt, valuesFor, withValue } from './changes.ts';
 import { COMMON, type Mode } from './modes.ts';
 import { look } from './sights.ts';

@@ -1,4 +1,5 @@
 // The gateway that the sweep examines: this tree or an earlier commit, bundled so that tracker.mjs sees what it reads.
+
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -6,9 +7,10 @@ import path from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import type { Plugin } from 'esbuild';
-import type { loadConfig } from '../../../src/config/load.ts';
-import type { Key } from '../../../src/config/schema/key.ts';
+import type { loadConfig } from '../../../src/gateway/config/load.ts';
+import type { Key } from '../../../src/gateway/config/schema/key.ts';
 import { gatewayProgram, type Program } from '../../harness/kill-gateway.ts';
+import { sourceIn } from '../../harness/sources.ts';
 import { checkOut } from '../../upgrade/checkout.ts';
 
 export interface Subject extends Program {
@@ -30,7 +32,10 @@ const tracking: Plugin = {
 
 async function bundle(tree: string): Promise<Subject> {
   const program = await gatewayProgram(tree, {
-    entryPoints: { load: `${tree}/src/config/load.ts`, schema: `${tree}/src/config/schema/schema.ts` },
+    entryPoints: {
+      load: sourceIn(tree, 'gateway/config/load.ts'),
+      schema: sourceIn(tree, 'gateway/config/schema/schema.ts'),
+    },
     // Spreads become calls of helpers, which are then replaced by the tracker's.
     supported: { 'object-rest-spread': false },
     plugins: [tracking],

@@ -5,7 +5,7 @@ import { execFile } from 'node:child_process';
 import path from 'node:path';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
-import { judgeProgress } from '../../bridge/mqtt/line/progress.ts';
+import { judgeProgress } from '../../features/uplinks/line/progress.ts';
 import { playChain } from '../chains/play.ts';
 import { playScript } from '../dispatch/script.ts';
 import { World } from '../dispatch/world.ts';

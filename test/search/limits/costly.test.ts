@@ -1,7 +1,7 @@
 // Messages that take long because they are large (a schema, a rule, Sparkplug): their sender yields to other clients.
 import { connectAsync } from 'mqtt';
 import { expect, onTestFinished, test } from 'vitest';
-import { processCpuMs } from '../../../src/base/clock.ts';
+import { processCpuMs } from '../../../src/core/base/clock.ts';
 import { testGateway } from '../../harness/gateway.ts';
 
 const COUNT = 40;

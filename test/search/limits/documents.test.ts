@@ -2,7 +2,7 @@
 // its limit, wherever it is read; texts for patterns; HOCON in the values of REST calls.
 import { once } from 'node:events';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { MOST_VALUES } from '../../../src/base/text/json.ts';
+import { MOST_VALUES } from '../../../src/core/base/text/json.ts';
 import { freePort } from '../../harness/port.ts';
 import { START_LIMIT_MS, startTarget, withstands } from './attack.ts';
 import { bytesOf, spPeer, type WatchedGateway, Wire } from './watch.ts';

@@ -1,10 +1,10 @@
 // Isolation between clients: memory limits, many filters matching one topic, undecidable permissions, and work that
 // yields. In-process, at packet level; the memory and time models are in the same folder.
 import { expect, test } from 'vitest';
-import { ProtocolError } from '../../../src/base/errors.ts';
-import { Pace, SLICE_MS } from '../../../src/base/flow/pace.ts';
-import { CONNACK, DISCONNECT, PUBACK, SUBACK, SUBSCRIBE } from '../../../src/mqtt/packet-type.ts';
-import { Room, type RoomClient, type RoomOptions } from '../../broker/room.ts';
+import { ProtocolError } from '../../../src/core/base/errors.ts';
+import { Pace, SLICE_MS } from '../../../src/core/base/flow/pace.ts';
+import { CONNACK, DISCONNECT, PUBACK, SUBACK, SUBSCRIBE } from '../../../src/core/mqtt/packet-type.ts';
+import { Room, type RoomClient, type RoomOptions } from '../../core/broker/room.ts';
 
 const MB = 1 << 20;
 const NOBODY_KNOWS = (): Promise<boolean> => Promise.reject(new ProtocolError(0x89, 'nobody could say'));

@@ -1,7 +1,7 @@
 // Peers that stay connected after one picture each do not keep it in the gateway's memory, on any carrier.
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { dial } from '../../../src/transport/dial.ts';
-import type { Connection } from '../../../src/transport/transport.ts';
+import { dial } from '../../../src/core/transport/dial.ts';
+import type { Connection } from '../../../src/core/transport/transport.ts';
 import { type TestGateway, testGateway } from '../../harness/gateway.ts';
 import { collect } from '../../harness/live-bytes.ts';
 import { bytes, encodeAny } from '../../harness/packets.ts';

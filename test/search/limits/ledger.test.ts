@@ -1,14 +1,14 @@
 // Checks the ledger against V8: for each kind of client state, in its worst case, the counted size is within 25% of the
 // growth of heap and buffers, and returns to zero on release.
 import { beforeEach, expect, test } from 'vitest';
-import { Ledger } from '../../../src/base/flow/ledger.ts';
-import type { Target } from '../../../src/broker/delivery/delivery.ts';
-import { newDeliveryStats } from '../../../src/broker/delivery/delivery.ts';
-import { Outbox } from '../../../src/broker/delivery/outbox.ts';
-import { Routes } from '../../../src/broker/router/routes.ts';
-import { type Origin, Publication } from '../../../src/mqtt/message.ts';
-import type { Properties } from '../../../src/mqtt/property.ts';
-import { memoryJournal } from '../../../src/store/memory.ts';
+import { Ledger } from '../../../src/core/base/flow/ledger.ts';
+import type { Target } from '../../../src/core/broker/delivery/delivery.ts';
+import { newDeliveryStats } from '../../../src/core/broker/delivery/delivery.ts';
+import { Outbox } from '../../../src/core/broker/delivery/outbox.ts';
+import { Routes } from '../../../src/core/broker/router/routes.ts';
+import { type Origin, Publication } from '../../../src/core/mqtt/message.ts';
+import type { Properties } from '../../../src/core/mqtt/property.ts';
+import { memoryJournal } from '../../../src/core/store/memory.ts';
 import { FakeClock } from '../../harness/clock.ts';
 import { collect } from '../../harness/live-bytes.ts';
 import { testQueues } from '../../harness/queues.ts';

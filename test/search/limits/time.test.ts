@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { deflateSync } from 'node:zlib';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { decodePayload } from '../../../src/addons/sparkplug/payload.ts';
+import { decodePayload } from '../../../src/features/sparkplug/payload.ts';
 import { type Attack, START_LIMIT_MS, startTarget, withstands } from './attack.ts';
 import { bytesOf, overlapping, repeated, type WatchedGateway, Wire } from './watch.ts';
 

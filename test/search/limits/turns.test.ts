@@ -1,15 +1,15 @@
-// The list of all sources and long walks that take turns (src/base/flow/pace.ts). Each message, or each step of a walk,
-// is made to cost processor time, and the test counts how many of them one round of the event loop holds. A busy
+// The list of all sources and long walks that take turns (src/core/base/flow/pace.ts). Each message, or each step of a
+// walk, is made to cost processor time, and the test counts how many of them one round of the event loop holds. A busy
 // machine can only lower that count.
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { afterAll, expect, onTestFinished, test, vi } from 'vitest';
-import { processCpuMs } from '../../../src/base/clock.ts';
-import type { LocalClient } from '../../../src/broker/broker.ts';
-import { RetainedStore } from '../../../src/broker/router/retained.ts';
-import type { Publication } from '../../../src/mqtt/message.ts';
-import { dial } from '../../../src/transport/dial.ts';
+import { processCpuMs } from '../../../src/core/base/clock.ts';
+import type { LocalClient } from '../../../src/core/broker/broker.ts';
+import { RetainedStore } from '../../../src/core/broker/router/retained.ts';
+import type { Publication } from '../../../src/core/mqtt/message.ts';
+import { dial } from '../../../src/core/transport/dial.ts';
 import { Authority } from '../../harness/certificates.ts';
 import { testGateway } from '../../harness/gateway.ts';
 import { freePort } from '../../harness/port.ts';

@@ -1,7 +1,7 @@
 // The watchdog of a running gateway: input that blocks the event loop is counted, and its client is named.
 import { generate } from 'mqtt-packet';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { memoryPair } from '../../../src/transport/memory.ts';
+import { memoryPair } from '../../../src/core/transport/memory.ts';
 import { testGateway } from '../../harness/gateway.ts';
 
 const CONF = 'listeners.tcp { bind = "127.0.0.1:0" }\nmqtt { sys_interval = 0 }';

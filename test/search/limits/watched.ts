@@ -1,8 +1,8 @@
 // A gateway in its own process with a small heap, forked by watch.ts. Answers requests for its memory, and for the
 // delays that watchdog.ts measures.
 import { once } from 'node:events';
-import { systemClock } from '../../../src/base/clock.ts';
-import { loadConfig } from '../../../src/config/load.ts';
+import { systemClock } from '../../../src/core/base/clock.ts';
+import { loadConfig } from '../../../src/gateway/config/load.ts';
 import { createGateway } from '../../../src/gateway/gateway.ts';
 import { until } from '../../harness/wait.ts';
 import type { Report, Request, Started } from './watch.ts';

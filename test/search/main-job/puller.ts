@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { readSync } from 'node:fs';
 import { connect, createServer, type Server, type Socket } from 'node:net';
-import { descriptorOf } from '../../../src/transport/socket.ts';
+import { descriptorOf } from '../../../src/core/transport/socket.ts';
 import { HELLO } from '../../harness/raw-sp.ts';
 
 export type Pace = 'quick' | 'slow' | 'hung';

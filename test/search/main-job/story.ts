@@ -3,7 +3,7 @@
 
 import { writeFileSync } from 'node:fs';
 import { setImmediate as turn } from 'node:timers/promises';
-import type { Qos } from '../../../src/mqtt/packet.ts';
+import type { Qos } from '../../../src/core/mqtt/packet.ts';
 import { type Debt, DeliveryLedger } from '../../harness/delivery-ledger.ts';
 import { testGateway } from '../../harness/gateway.ts';
 import { Random } from '../../harness/random.ts';

@@ -1,16 +1,16 @@
 // The store's writer thread without a thread: the real tables, Applier and restore on an SQLite in memory, one turn of
 // the event loop away. A seed thus repeats every commit, and a kill can fall between any two turns. Stands in for
-// store/sqlite/worker.ts; real files and real kills are covered by test/store and test/search/chaos.
+// store/sqlite/worker.ts; real files and real kills are covered by test/core/store and test/search/chaos.
 import { EventEmitter } from 'node:events';
 import { syncBuiltinESMExports } from 'node:module';
 import threads from 'node:worker_threads';
-import type { FromWriter, Space, ToWriter, WriterOptions } from '../../../src/store/journal/protocol.ts';
-import { resumedMs } from '../../../src/store/journal/time.ts';
-import { Applier } from '../../../src/store/sqlite/apply.ts';
-import { type Database, openDatabase, SQLITE_IOERR, type Statement } from '../../../src/store/sqlite/driver.ts';
-import { readNote, writeNote } from '../../../src/store/sqlite/note.ts';
-import { readPacks, sweep, TABLES } from '../../../src/store/sqlite/restore.ts';
-import { FORMAT_VERSION, migrate } from '../../../src/store/sqlite/schema.ts';
+import type { FromWriter, Space, ToWriter, WriterOptions } from '../../../src/core/store/journal/protocol.ts';
+import { resumedMs } from '../../../src/core/store/journal/time.ts';
+import { Applier } from '../../../src/core/store/sqlite/apply.ts';
+import { type Database, openDatabase, SQLITE_IOERR, type Statement } from '../../../src/core/store/sqlite/driver.ts';
+import { readNote, writeNote } from '../../../src/core/store/sqlite/note.ts';
+import { readPacks, sweep, TABLES } from '../../../src/core/store/sqlite/restore.ts';
+import { FORMAT_VERSION, migrate } from '../../../src/core/store/sqlite/schema.ts';
 import type { DiskState } from './trace.ts';
 
 class Writer extends EventEmitter {

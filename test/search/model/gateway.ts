@@ -3,10 +3,10 @@
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
-import type { Log } from '../../../src/base/log/log.ts';
-import { loadConfig } from '../../../src/config/load.ts';
+import type { Log } from '../../../src/core/base/log/log.ts';
+import { memoryPair } from '../../../src/core/transport/memory.ts';
+import { loadConfig } from '../../../src/gateway/config/load.ts';
 import { createGateway, type Gateway } from '../../../src/gateway/gateway.ts';
-import { memoryPair } from '../../../src/transport/memory.ts';
 import { FakeClock } from '../../harness/clock.ts';
 import { tempFolder } from '../../harness/folders.ts';
 import { Disk } from './disk.ts';

@@ -10,7 +10,7 @@
 
 import { readFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
-import { processCpuMs } from '../../../src/base/clock.ts';
+import { processCpuMs } from '../../../src/core/base/clock.ts';
 import { avoiding } from './differences.ts';
 import { flowScriptOf } from './flows/script.ts';
 import { explainFlow, tryFlow } from './flows/trial.ts';

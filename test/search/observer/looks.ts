@@ -1,8 +1,8 @@
 // Everything that claims only to look, taken from the commands and routes themselves. A command or route counts as a
 // look unless ACTS names it, so a new one is run from its first day. One that has a dry run is run with that.
 import type { Command } from 'commander';
-import { allRoutes } from '../../../src/admin/api/routes.ts';
-import { wholeProgram } from '../../../src/cli/cli.ts';
+import { allRoutes } from '../../../src/tools/admin/api/routes.ts';
+import { wholeProgram } from '../../../src/tools/cli/cli.ts';
 
 export interface CommandLook {
   readonly name: string;

@@ -1,6 +1,6 @@
 // Whatever claims only to look changes nothing. `make search NAME=observer` plays more scenes.
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { allRoutes } from '../../../src/admin/api/routes.ts';
+import { allRoutes } from '../../../src/tools/admin/api/routes.ts';
 import { gatewayProgram, type Program } from '../../harness/kill-gateway.ts';
 import { programPath } from '../../harness/mosquitto.ts';
 import { ACTS, allCommands, routeName } from './looks.ts';

@@ -1,6 +1,6 @@
 // Runs every look at one site.
 import { execFile } from 'node:child_process';
-import { runCli } from '../../../src/cli/cli.ts';
+import { runCli } from '../../../src/tools/cli/cli.ts';
 import { fakeIo } from '../../harness/io.ts';
 import { type CommandLook, commandLooks, type RouteLook, routeLooks } from './looks.ts';
 

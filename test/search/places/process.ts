@@ -1,7 +1,7 @@
 // The process of process.c on `tidegate/nng`, with the same arguments. It prints what its own function has finished.
 // As a worker it runs several jobs at once, and some of them throw at their first attempt. SIGTERM closes its socket.
 import { setTimeout as sleep } from 'node:timers/promises';
-import { dial, listen, type NngSocket } from '../../../src/library/nng/nng.ts';
+import { dial, listen, type NngSocket } from '../../../src/tools/library/nng/nng.ts';
 
 const [pattern, mode, url, workMs, answers] = process.argv.slice(2);
 const open = mode === 'dial' ? dial : listen;

@@ -1,10 +1,10 @@
 // Bare MQTT and SP peers that are cheap enough for bursts at real size, and read only when they are allowed to.
 import type { Socket } from 'node:net';
-import { newFrame } from '../../../src/mqtt/codec/codec.ts';
-import { readFrame } from '../../../src/mqtt/codec/frame.ts';
-import { encodePublish } from '../../../src/mqtt/codec/publish.ts';
-import type { Qos } from '../../../src/mqtt/packet.ts';
-import * as type from '../../../src/mqtt/packet-type.ts';
+import { newFrame } from '../../../src/core/mqtt/codec/codec.ts';
+import { readFrame } from '../../../src/core/mqtt/codec/frame.ts';
+import { encodePublish } from '../../../src/core/mqtt/codec/publish.ts';
+import type { Qos } from '../../../src/core/mqtt/packet.ts';
+import * as type from '../../../src/core/mqtt/packet-type.ts';
 
 export abstract class Peer {
   /** The number in the last four bytes of each payload. */

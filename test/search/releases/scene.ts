@@ -1,5 +1,5 @@
 // What is played on each build: a receiver, its configuration, and the traffic that it is too slow for.
-import type { Qos } from '../../../src/mqtt/packet.ts';
+import type { Qos } from '../../../src/core/mqtt/packet.ts';
 import { Random } from '../../harness/random.ts';
 
 export const RECEIVERS = ['subscriber', 'pub', 'push', 'pair', 'work', 'uplink'] as const;

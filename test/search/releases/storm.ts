@@ -4,7 +4,7 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
-import type { Qos } from '../../../src/mqtt/packet.ts';
+import type { Qos } from '../../../src/core/mqtt/packet.ts';
 import { KillGateway, type Program } from '../../harness/kill-gateway.ts';
 import { Random } from '../../harness/random.ts';
 import { until } from '../../harness/wait.ts';

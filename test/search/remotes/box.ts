@@ -1,7 +1,7 @@
 // A whole gateway with one bridge to the remote of remote.ts, and a device, on the fake clock.
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { LocalClient } from '../../../src/broker/broker.ts';
+import type { LocalClient } from '../../../src/core/broker/broker.ts';
 import type { Gateway } from '../../../src/gateway/gateway.ts';
 import { FakeClock } from '../../harness/clock.ts';
 import { tempFolder } from '../../harness/folders.ts';

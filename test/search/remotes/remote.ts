@@ -2,7 +2,7 @@
 // is not ours. Its only other client is the test, the *centre*.
 import net from 'node:net';
 import mqttPacket, { type IConnectPacket, type IPublishPacket, type Packet } from 'mqtt-packet';
-import { matches } from '../../../src/mqtt/topic.ts';
+import { matches } from '../../../src/core/mqtt/topic.ts';
 import type { FakeClock } from '../../harness/clock.ts';
 
 /** A number is the reason code of a refusal, as MQTT 5 has it. */

@@ -1,15 +1,15 @@
 // The real journal over SQLite's tables in memory. Its writer runs in this thread, so that the fake clock drives it.
-import type { Clock } from '../../../src/base/clock.ts';
-import { Metrics } from '../../../src/base/metrics.ts';
-import { packPage } from '../../../src/store/format/block.ts';
-import { DurableJournal } from '../../../src/store/journal/journal.ts';
-import type { ToWriter } from '../../../src/store/journal/protocol.ts';
-import type { StoreWriter, ThreadUser } from '../../../src/store/journal/writer.ts';
-import { Applier } from '../../../src/store/sqlite/apply.ts';
-import { openDatabase } from '../../../src/store/sqlite/driver.ts';
-import { Restorer } from '../../../src/store/sqlite/restore.ts';
-import { migrate } from '../../../src/store/sqlite/schema.ts';
-import type { Journal } from '../../../src/store/store.ts';
+import type { Clock } from '../../../src/core/base/clock.ts';
+import { Metrics } from '../../../src/core/base/metrics.ts';
+import { packPage } from '../../../src/core/store/format/block.ts';
+import { DurableJournal } from '../../../src/core/store/journal/journal.ts';
+import type { ToWriter } from '../../../src/core/store/journal/protocol.ts';
+import type { StoreWriter, ThreadUser } from '../../../src/core/store/journal/writer.ts';
+import { Applier } from '../../../src/core/store/sqlite/apply.ts';
+import { openDatabase } from '../../../src/core/store/sqlite/driver.ts';
+import { Restorer } from '../../../src/core/store/sqlite/restore.ts';
+import { migrate } from '../../../src/core/store/sqlite/schema.ts';
+import type { Journal } from '../../../src/core/store/store.ts';
 
 const space = {
   ...{ databaseBytes: 0, freeBytes: 0, roomBytes: 2 ** 33, walBytes: 0 },

@@ -1,8 +1,8 @@
 // `make search NAME=simulate`: more runs of the dispatcher's simulation (test/search/simulate) than the suite has.
 //   run.ts [--runs N] [--seed N] [--family NAME] [--size small|large] [--batches] [--figures]
-// Every tenth seed also plays a story of the family `line` (test/bridge/mqtt/line); with --family line, all do.
+// Every tenth seed also plays a story of the family `line` (test/features/uplinks/line); with --family line, all do.
 import { parseArgs } from 'node:util';
-import { judgeProgress } from '../../bridge/mqtt/line/progress.ts';
+import { judgeProgress } from '../../features/uplinks/line/progress.ts';
 import { drawTrial, judge, withBatches, withLostAnswer } from './scenarios.ts';
 
 const text = { type: 'string' } as const;

@@ -2,7 +2,7 @@
 // `--faults kill,cut` names the rounds instead, and `--from COMMIT` runs the first owner on that release. Exits with 1
 // at the first round that breaks a promise; a take-over may take the lease and `--margin`.
 import { parseArgs } from 'node:util';
-import { parseDuration } from '../../../src/config/values.ts';
+import { parseDuration } from '../../../src/gateway/config/values.ts';
 import { gatewayProgram } from '../../harness/kill-gateway.ts';
 import { Random } from '../../harness/random.ts';
 import { checkOut } from '../../upgrade/checkout.ts';

@@ -1,10 +1,10 @@
 // Draws the commands of run.ts: any key of the schema with a value of its type, and every command that changes
 // something. Addresses are ports of the box on loopback, and files lie in its folder.
 import { readFileSync } from 'node:fs';
-import { loadConfig } from '../../../src/config/load.ts';
-import { configKeys } from '../../../src/gateway/manage/keys.ts';
+import { loadConfig } from '../../../src/gateway/config/load.ts';
+import { configKeys } from '../../../src/gateway/edits/keys.ts';
+import type { Box } from '../../features/sites/boxes.ts';
 import type { Random } from '../../harness/random.ts';
-import type { Box } from '../../sites/boxes.ts';
 
 /** The names that the box has; any other block gets a new name. */
 const NAMES: readonly (readonly [string, readonly string[]])[] = [

@@ -12,9 +12,9 @@ import { readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
+import { type Box, comes, Hub, MAIN, type Operator, type Peer } from '../../features/sites/boxes.ts';
+import { keptBy } from '../../features/sites/given.ts';
 import { Random } from '../../harness/random.ts';
-import { type Box, comes, Hub, MAIN, type Operator, type Peer } from '../../sites/boxes.ts';
-import { keptBy } from '../../sites/given.ts';
 import { drawCommand } from './draws.ts';
 
 const WINDOW_S = 5;

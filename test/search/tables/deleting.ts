@@ -2,8 +2,8 @@
 // emptied. The table's key is the gateway's own, missing, wrapping, or behind rows that were copied in. Judged by the
 // rows alone: none is gone that was written within `keep` and is among the last `keep_rows`.
 import { setTimeout as pause } from 'node:timers/promises';
-import { tableBench, tableConf } from '../../addons/tables/bench.ts';
-import type { TestDatabase } from '../../addons/tables/databases.ts';
+import { tableBench, tableConf } from '../../features/tables/bench.ts';
+import type { TestDatabase } from '../../features/tables/databases.ts';
 import { freePort } from '../../harness/port.ts';
 import type { Random } from '../../harness/random.ts';
 import { poll } from '../../harness/wait.ts';

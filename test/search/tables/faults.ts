@@ -3,8 +3,8 @@
 // newest rows are all there, and no fewer than that.
 import { setTimeout as pause } from 'node:timers/promises';
 import { connect } from 'mqtt';
-import type { TestDatabase } from '../../addons/tables/databases.ts';
-import { CommitRelay } from '../../addons/tables/relay.ts';
+import type { TestDatabase } from '../../features/tables/databases.ts';
+import { CommitRelay } from '../../features/tables/relay.ts';
 import { KillGateway, type Program } from '../../harness/kill-gateway.ts';
 import { freePort } from '../../harness/port.ts';
 import type { Random } from '../../harness/random.ts';

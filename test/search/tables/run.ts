@@ -3,7 +3,7 @@
 // Then deleting under wrong clocks and odd keys, with as many steps in each of its scenes as there are faults in all.
 //   npx tsx test/search/tables/run.ts [--faults N] [--seed N] [--database NAME]
 import { parseArgs } from 'node:util';
-import { DATABASES } from '../../addons/tables/databases.ts';
+import { DATABASES } from '../../features/tables/databases.ts';
 import { gatewayProgram } from '../../harness/kill-gateway.ts';
 import { Random } from '../../harness/random.ts';
 import { DELETING_SCENES, rowsUnderDeleting } from './deleting.ts';

@@ -1,6 +1,6 @@
 // A short run of the search, with the built command and SQLite.
 import { expect, it, onTestFinished } from 'vitest';
-import { sqlite } from '../../addons/tables/databases.ts';
+import { sqlite } from '../../features/tables/databases.ts';
 import { gatewayProgram } from '../../harness/kill-gateway.ts';
 import { Random } from '../../harness/random.ts';
 import { rounds, sampled } from '../../harness/rounds.ts';

@@ -1,6 +1,6 @@
 // Plays the line of docs/guides/shifts.md with the rules that `init shifts` writes, and compares each shift's figures
 // with the exact ones. The process must be in the zone Europe/Berlin.
-import { DRAFTS } from '../../../src/cli/init/drafts.ts';
+import { DRAFTS } from '../../../src/tools/cli/init/drafts.ts';
 import { Plant, upTo } from '../../harness/plant.ts';
 import { Random } from '../../harness/random.ts';
 

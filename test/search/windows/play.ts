@@ -1,7 +1,7 @@
 // Plays one drawn story against a whole gateway on the fake clock: meters send readings at every QoS while the gateway
 // is killed, loses power, reloads and has its clock set, and while its disk fails. Returns what the clients have seen.
 import { setImmediate as turn } from 'node:timers/promises';
-import type { Qos } from '../../../src/mqtt/packet.ts';
+import type { Qos } from '../../../src/core/mqtt/packet.ts';
 import { Plant, upTo } from '../../harness/plant.ts';
 import { Random } from '../../harness/random.ts';
 import { Device, type Outgoing } from '../model/flows/device.ts';

@@ -1,6 +1,6 @@
 // Who waits behind a job of `tidegate/nng` that hangs: the other requests of its client, and another client.
 import { rmSync } from 'node:fs';
-import type * as nng from '../../../src/library/nng/nng.ts';
+import type * as nng from '../../../src/tools/library/nng/nng.ts';
 import { tempFolder } from '../../harness/folders.ts';
 import { poll, until } from '../../harness/wait.ts';
 

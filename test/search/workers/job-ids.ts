@@ -1,6 +1,6 @@
 // A worker keeps one row for each job id, while a QoS 2 device publishes. The gateway is killed at the moment when the
 // worker gets a job, which is when that job is least likely to be stored.
-import { dial } from '../../../src/library/nng/nng.ts';
+import { dial } from '../../../src/tools/library/nng/nng.ts';
 import { KillClient } from '../../harness/kill-client.ts';
 import { KillGateway, type Program } from '../../harness/kill-gateway.ts';
 import { Random } from '../../harness/random.ts';

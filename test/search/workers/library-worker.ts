@@ -2,7 +2,7 @@
 //   library-worker URL FILE SEED
 import { openSync, writeSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { dial } from '../../../src/library/nng/nng.ts';
+import { dial } from '../../../src/tools/library/nng/nng.ts';
 import { Random } from '../../harness/random.ts';
 
 const [url, file, seed] = process.argv.slice(2);

@@ -1,10 +1,12 @@
 // `make search NAME=workers`: acknowledged work under kills at full size, and who waits behind a job that hangs.
 //   npx tsx test/search/workers/run.ts [--messages N] [--worker-kills N] [--gateway-kills N] [--seed N]
 //   --commit C   the gateway and the library of that commit
+
 import { parseArgs } from 'node:util';
 import { gatewayProgram } from '../../harness/kill-gateway.ts';
 import { NngPeers } from '../../harness/nng-peer.ts';
 import { Random } from '../../harness/random.ts';
+import { sourceIn } from '../../harness/sources.ts';
 import { checkOut } from '../../upgrade/checkout.ts';
 import { playBystanders } from './bystanders.ts';
 import { jobIdsUnderKills } from './job-ids.ts';
@@ -26,7 +28,7 @@ const old = values.commit === undefined ? null : await checkOut(values.commit);
 const program = old ?? (await gatewayProgram());
 try {
   const random = new Random(Number(values.seed));
-  const nng = await import(`${old?.tree ?? '../../..'}/src/library/nng/nng.ts`);
+  const nng = await import(sourceIn(old?.tree ?? `${import.meta.dirname}/../../..`, 'tools/library/nng/nng.ts'));
   for (const event of ['throw', 'orphan', 'throw', 'orphan'] as const) {
     const concurrency = 2 + random.below(15);
     const complaints = await playBystanders(nng, event, concurrency, 5000);

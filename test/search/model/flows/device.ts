@@ -1,11 +1,11 @@
 // One end of an MQTT conversation that behaves as real devices and brokers do: it acknowledges what it receives, and
 // after a reconnect resends what was not acknowledged. Serves as a client of the gateway and as a remote broker.
-import { newFrame } from '../../../../src/mqtt/codec/codec.ts';
-import { readFrame } from '../../../../src/mqtt/codec/frame.ts';
-import { encodePacket } from '../../../../src/mqtt/codec/packet.ts';
-import { encodePublish } from '../../../../src/mqtt/codec/publish.ts';
-import type { AckPacket, ControlPacket, Qos, Version } from '../../../../src/mqtt/packet.ts';
-import * as type from '../../../../src/mqtt/packet-type.ts';
+import { newFrame } from '../../../../src/core/mqtt/codec/codec.ts';
+import { readFrame } from '../../../../src/core/mqtt/codec/frame.ts';
+import { encodePacket } from '../../../../src/core/mqtt/codec/packet.ts';
+import { encodePublish } from '../../../../src/core/mqtt/codec/publish.ts';
+import type { AckPacket, ControlPacket, Qos, Version } from '../../../../src/core/mqtt/packet.ts';
+import * as type from '../../../../src/core/mqtt/packet-type.ts';
 import { type AnyPacket, decodeFrame } from '../../../harness/packets.ts';
 
 export interface Copy {

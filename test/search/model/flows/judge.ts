@@ -1,6 +1,6 @@
 // The invariants of the flow of messages, checked on what a script has observed. Knows the configuration's meaning from
 // the documentation alone, and uses none of the gateway's policies.
-import { matches } from '../../../../src/mqtt/topic.ts';
+import { matches } from '../../../../src/core/mqtt/topic.ts';
 import type { Copy } from './device.ts';
 import type { Observed, Sent } from './rig.ts';
 import { type FlowSettings, PAYLOAD_LIMIT } from './script.ts';

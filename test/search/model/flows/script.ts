@@ -1,6 +1,6 @@
 // Scripts for the flow of messages: a random configuration, and what every kind of source publishes under it. Every key
 // is optional, so that the shrinker can remove it.
-import type { Qos } from '../../../../src/mqtt/packet.ts';
+import type { Qos } from '../../../../src/core/mqtt/packet.ts';
 import { Random } from '../../../harness/random.ts';
 
 export interface FlowSettings {

@@ -1,6 +1,6 @@
 // The generator for the invariant of mqtt/ack-delay.ts: a publisher does drawn things, and then sends a burst. The
 // burst may take at most one ack_delay longer than it takes with `ack_delay = 0`.
-import { sleep } from '../../../../src/base/clock.ts';
+import { sleep } from '../../../../src/core/base/clock.ts';
 import { Random } from '../../../harness/random.ts';
 import { Plant, type PlantReceiver, type Traffic } from './plant.ts';
 

@@ -2,9 +2,9 @@
 // whatever a publisher loses is lost to ack_delay.
 import assert from 'node:assert/strict';
 import { setImmediate as turn } from 'node:timers/promises';
-import { sleep, type Timer } from '../../../../src/base/clock.ts';
-import { PUBACK, PUBCOMP, PUBLISH, PUBREC, PUBREL } from '../../../../src/mqtt/packet-type.ts';
-import { Room, type RoomClient, type RoomOptions } from '../../../broker/room.ts';
+import { sleep, type Timer } from '../../../../src/core/base/clock.ts';
+import { PUBACK, PUBCOMP, PUBLISH, PUBREC, PUBREL } from '../../../../src/core/mqtt/packet-type.ts';
+import { Room, type RoomClient, type RoomOptions } from '../../../core/broker/room.ts';
 import { FakeClock } from '../../../harness/clock.ts';
 import { testJournal } from '../../../harness/journal.ts';
 import { Disk } from '../disk.ts';

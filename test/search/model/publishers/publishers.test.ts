@@ -1,6 +1,6 @@
 // What ack_delay costs publishers of every habit, and what they cost the disk. BURSTS=2000 makes it a long run.
 import { describe, expect, test } from 'vitest';
-import { sleep } from '../../../../src/base/clock.ts';
+import { sleep } from '../../../../src/core/base/clock.ts';
 import { Random } from '../../../harness/random.ts';
 import { rounds } from '../../../harness/rounds.ts';
 import { DELAY_MS, latenessMs, playBurst, poisson } from './burst.ts';

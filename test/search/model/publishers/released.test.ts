@@ -1,8 +1,8 @@
 // The rules of mqtt/ack-delay.ts are frozen: drawn publishers get the same delays as in the release that settled them.
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import * as current from '../../../../src/mqtt/ack-delay.ts';
-import { Hold } from '../../../../src/mqtt/message.ts';
+import * as current from '../../../../src/core/mqtt/ack-delay.ts';
+import { Hold } from '../../../../src/core/mqtt/message.ts';
 import { FakeClock } from '../../../harness/clock.ts';
 import { Random } from '../../../harness/random.ts';
 import { rounds } from '../../../harness/rounds.ts';

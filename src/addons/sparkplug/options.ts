@@ -1,5 +1,0 @@
-// The options of Sparkplug support. Kept out of the seam, which the console's pages import without Node's types.
-import type { Config } from '../../config/config.ts';
-
-/** The keys of `sparkplug`. */
-export type SparkplugOptions = Omit<Config['sparkplug'], 'enable'>;

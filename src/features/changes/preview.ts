@@ -1,0 +1,52 @@
+// The keys that a dry run would change, each with its old and its new value as a file would have them. Secrets are
+// masked, and a block shows only the keys that differ from their defaults. Pure.
+
+import { isPemText } from '../../core/base/net/pem.ts';
+import { formatDuration, formatSize } from '../../core/base/text/units.ts';
+import type { Loaded, TreeValue } from '../../gateway/config/config.ts';
+import { same, valueAt } from '../../gateway/config/keep.ts';
+import { formatProblem, problemText } from '../../gateway/config/problem.ts';
+import { changedKeys, memberKey } from '../../gateway/config/reload.ts';
+import type { Key } from '../../gateway/config/schema/key.ts';
+import { formatPath } from '../../gateway/config/text/node.ts';
+import { isList, isTree } from '../../gateway/config/tree.ts';
+import { shownDefault } from '../../gateway/edits/keys.ts';
+import type { DifferenceJson } from '../../tools/admin/api/keeping.ts';
+
+export function differencesOf(before: Loaded, after: Loaded): DifferenceJson[] {
+  return changedKeys(before.tree, after.tree).map(({ path, key }) => {
+    const [was, is] = [before, after].map(({ masked }) => valueAt(masked, path));
+    const shown = (value: TreeValue | undefined): string | null => (value === undefined ? null : written(value, key));
+    return { key: formatPath(path), before: shown(was), after: shown(is) };
+  });
+}
+
+/** The doubts about a change, and those of its warnings that the running configuration lacks, without their places. */
+export function newWarningsOf(
+  before: Loaded,
+  after: Loaded,
+  lines: readonly string[],
+  doubts: readonly string[],
+): string[] {
+  const known = before.warnings.map(problemText);
+  const texts = new Map(after.warnings.map((one) => [formatProblem(one), problemText(one)]));
+  const fresh = lines.map((line) => texts.get(line) ?? line).filter((line) => !known.includes(line));
+  return [...new Set([...doubts, ...fresh])];
+}
+
+function written(value: TreeValue, key: Key<unknown> | undefined): string {
+  if (typeof value === 'number' && key?.doc.counts === 'Ms') return formatDuration(value);
+  if (typeof value === 'number' && key?.doc.unit === 'bytes') return formatSize(value);
+  if (typeof value === 'string' && isPemText(value)) return '(PEM text)';
+  if (isList(value)) {
+    const item = key?.inside?.kind === 'list' ? key.inside.item : undefined;
+    return `[${value.map((one) => written(one, item)).join(', ')}]`;
+  }
+  if (!isTree(value)) return JSON.stringify(value);
+  const members = Object.entries(value).flatMap(([name, member]) => {
+    const inner = key && memberKey(key, name);
+    const isDefault = inner !== undefined && same(member, shownDefault(inner));
+    return isDefault ? [] : `${formatPath([name])} = ${written(member, inner)}`;
+  });
+  return members.length === 0 ? '{}' : `{ ${members.join(', ')} }`;
+}

@@ -1,0 +1,106 @@
+// The part that runs the proxies and their pools. The code of proxy/ is loaded with the first proxy. Their addresses
+// are made sure of by addresses.ts, their certificates by certificates.ts.
+import type { AccessControl } from '../../../core/auth/chain.ts';
+import { errorText, GatewayError } from '../../../core/base/errors.ts';
+import { LogFile } from '../../../core/base/log/log-file.ts';
+import { brief } from '../../../core/base/text/brief.ts';
+import { phrase } from '../../../core/base/text/phrases.ts';
+import type { Engine } from '../../../core/broker/broker.ts';
+import type { TlsPeers } from '../../../core/transport/tls/peers.ts';
+import type { Addresses } from '../../../gateway/addresses.ts';
+import type { ProxyConfig } from '../../../gateway/config/config.ts';
+import type { Common, Part, Prepared, Transition } from '../../../gateway/lifecycle.ts';
+import { proxyTransports } from '../../../gateway/transports.ts';
+import type { Proxies } from '../proxies.ts';
+
+const NAME_CHARACTERS = 100;
+
+export interface ProxiesParts extends Common {
+  readonly addresses: Addresses;
+  readonly tlsPeers: TlsPeers;
+  readonly broker: () => Engine;
+  readonly access: () => AccessControl;
+}
+
+export class ProxiesPart implements Part {
+  readonly name = 'proxy';
+  proxies: Proxies | null = null;
+  private readonly parts: ProxiesParts;
+  /** The proxies that were left closed for want of an address. */
+  private waiting = '';
+
+  constructor(parts: ProxiesParts) {
+    this.parts = parts;
+  }
+
+  async prepare({ before, next: { config }, changes, reread, dryRun, effects }: Transition): Promise<Prepared> {
+    const enabled = config.proxy.filter((proxy) => proxy.enable);
+    if (this.proxies === null && enabled.length === 0) return {};
+    // A change that rereads the files also reopens the access logs.
+    const isSame = !reread && before?.config.proxy === config.proxy;
+    if (!isSame && !dryRun) tryAccessLogs(config.proxy);
+    const proxies = this.proxies ?? (await this.make());
+    for (const proxy of enabled.filter(({ name }) =>
+      changes.some((one) => one.part === 'proxy' && one.name === name),
+    )) {
+      const refused = proxies.refusedBy(proxy);
+      if (refused.length === 0) continue;
+      const client = JSON.stringify(brief(refused[0], NAME_CHARACTERS));
+      effects.warnings.push(phrase('proxyRefuses', { name: proxy.name, n: refused.length, client }));
+    }
+    return {
+      commit: async () => {
+        const waits = ({ name }: { readonly name: string }): boolean => this.parts.addresses.waits(`proxy.${name}`);
+        const waiting = JSON.stringify(enabled.filter(waits).map(({ name }) => name));
+        if (isSame && waiting === this.waiting) return;
+        this.waiting = waiting;
+        this.proxies = proxies;
+        const failed = await proxies.apply({
+          upstreams: config.upstreams,
+          proxies: config.proxy.filter((one) => !waits(one)),
+        });
+        if (failed.length > 0) throw new GatewayError('TRANSPORT-BIND', `proxy.${failed[0]}`);
+      },
+    };
+  }
+
+  async stop(deadlineMs: number): Promise<void> {
+    await this.proxies?.stop(deadlineMs);
+    this.proxies = null;
+  }
+
+  /** Without a proxy or pool yet. */
+  private async make(): Promise<Proxies> {
+    const { Proxies } = await import('../proxies.ts');
+    const { clock, log, metrics, addresses, tlsPeers, broker, access } = this.parts;
+    const transports = proxyTransports();
+    const { ports } = addresses;
+    return new Proxies({
+      clock,
+      log,
+      metrics,
+      transports: { ...transports, listen: (at, options) => transports.listen(at, { ...options, ports, tlsPeers }) },
+      local: (connection, proxy, connectTimeoutMs) => {
+        if (this.parts.cluster?.role === 'standby') return connection.destroy();
+        const name = `proxy.${proxy}`;
+        const control = access();
+        broker().accept(connection, { name, connectTimeoutMs, access: () => control.access(name) });
+      },
+      env: process.env,
+    });
+  }
+}
+
+/** Throws CFG-INVALID for an access log that cannot be opened. */
+function tryAccessLogs(proxies: readonly ProxyConfig[]): void {
+  for (const { enable, accessLog } of proxies) {
+    if (!enable || accessLog === null) continue;
+    const log = new LogFile(accessLog.file, accessLog.rotation, () => {});
+    try {
+      log.open();
+    } catch (error) {
+      throw new GatewayError('CFG-INVALID', `access_log ${accessLog.file}: ${errorText(error)}`, error);
+    }
+    log.close();
+  }
+}

@@ -1,0 +1,94 @@
+// The one reading of a payload, which every kind of rule shares. Pure.
+//
+//   1. Text loses the NUL with which a program in C closes it.
+//   2. What Python and C write for a float that JSON lacks is null, alone or within a document.
+//   3. Text that begins like a JSON object and is none is *broken*. Any other text, such as a log line, is text.
+import { isUtf8 } from 'node:buffer';
+import { asSent, withoutClosingNul } from '../../core/base/row.ts';
+import { parseJson } from '../../core/base/text/json.ts';
+import { jsonErrorAt, readJson } from '../../core/base/text/json-reader.ts';
+import { mayHideType, withPlainTypes } from './exact.ts';
+import type { RuleOptions } from './rules.ts';
+
+export type UnparsedPayload = string | Uint8Array;
+
+const BEGINS_LIKE_JSON = /^\s*[{[]/;
+/** Unlike a log line, which may begin with a bracket of either kind. */
+const BEGINS_LIKE_OBJECT = /^\s*\{\s*"/;
+const MAY_HAVE_NON_NUMBER = /nan|inf/i;
+/** Payloads up to this size are scanned byte by byte. */
+const SHORT_BYTES = 1024;
+/** Enough for the indentation before a first name. */
+const START_BYTES = 32;
+/** "-Infinity" with a line break. */
+const MAX_BARE_CHARACTERS = 11;
+
+/**
+ * Undefined if the payload is not JSON.
+ * @param nonNumber stands for NaN and the infinities
+ */
+export function jsonIn(bytes: Buffer, nonNumber: string | null = null): unknown {
+  const ascii = bytes.length <= SHORT_BYTES && isAscii(bytes);
+  // JSON must be UTF-8; checking first is cheaper than parsing text with replacement characters.
+  if (!ascii && !isUtf8(bytes)) return undefined;
+  const text = withoutNul(ascii ? bytes.toString('latin1') : bytes.toString());
+  let value = parseJson(text);
+  if (value === undefined) value = withNonNumbers(text, nonNumber);
+  return value !== undefined && mayHideType(text) ? withPlainTypes(value) : value;
+}
+
+/** Whether the text is nothing but a word for NaN or an infinity. */
+export function isNonNumberWord(text: string): boolean {
+  return withNonNumbers(text, null) === null;
+}
+
+/** False if jsonIn() is sure to find no NaN and no infinity. */
+export function mayHaveNonNumbers(bytes: Buffer): boolean {
+  return MAY_HAVE_NON_NUMBER.test(bytes.toString('latin1'));
+}
+
+/** The payload of a message that is not read as JSON. */
+export function unparsed(bytes: Buffer, form: RuleOptions['payload']): UnparsedPayload {
+  if (form === 'bytes') return new Uint8Array(bytes);
+  const sent = form === 'text' ? bytes.toString() : asSent(bytes);
+  return typeof sent === 'string' ? withoutNul(sent) : sent;
+}
+
+export function beginsLikeJson(payload: UnparsedPayload): boolean {
+  return BEGINS_LIKE_JSON.test(startOf(payload));
+}
+
+export function beginsLikeObject(payload: UnparsedPayload): boolean {
+  return BEGINS_LIKE_OBJECT.test(startOf(payload));
+}
+
+export function syntaxErrorOf(payload: UnparsedPayload): string {
+  if (typeof payload !== 'string') return 'the payload is not JSON, since it is not UTF-8';
+  const at = jsonErrorAt(payload, true);
+  return `the payload is not JSON ${at < payload.length ? `at character ${at + 1}` : 'since it ends too early'}`;
+}
+
+function startOf(payload: UnparsedPayload): string {
+  return typeof payload === 'string' ? payload : String.fromCharCode(...payload.subarray(0, START_BYTES));
+}
+
+function withoutNul(text: string): string {
+  return text.endsWith('\0') ? (withoutClosingNul(text) ?? text) : text;
+}
+
+/** Undefined if the text is not JSON even with them. */
+function withNonNumbers(text: string, nonNumber: string | null): unknown {
+  // A log line with "info" must not cost an exception.
+  const mayBeJson = text.length <= MAX_BARE_CHARACTERS || BEGINS_LIKE_JSON.test(text);
+  try {
+    return mayBeJson && MAY_HAVE_NON_NUMBER.test(text) ? readJson(text, true, nonNumber) : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+function isAscii(bytes: Uint8Array): boolean {
+  let all = 0;
+  for (let i = 0; i < bytes.length; i++) all |= bytes[i];
+  return all < 0x80;
+}

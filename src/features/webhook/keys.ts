@@ -1,0 +1,116 @@
+// The keys of webhook, with type, default and description. Data for config/schema/schema.ts; to add a key, add a row
+// here and its code name to WebhookSettings of webhook.ts, then run `make docs`. Keys shared with NanoMQ keep its
+// names, units and meanings; those this gateway does not need are `ignored`.
+import { maskUrl } from '../../core/base/net/url.ts';
+import { block, ignored, list, optional, pairs } from '../../gateway/config/schema/blocks.ts';
+import { duration, flag, int, masked, text, word } from '../../gateway/config/schema/keys.ts';
+import { SECRET_HEADER, TLS_CLIENT } from '../../gateway/config/schema/listeners.ts';
+import { PROXY_URL } from '../../gateway/config/schema/outbound.ts';
+import { QUEUE } from '../../gateway/config/schema/queue.ts';
+import { ALWAYS, anyOf, HTTPS, is, isNot, where } from '../../gateway/config/schema/when.ts';
+import { checkTopicFilter, urlHostProblem } from '../../gateway/config/values.ts';
+
+/** NanoMQ, too, accepts more names than it sends. */
+const SENT: readonly string[] = [
+  'on_client_connack',
+  'on_client_connected',
+  'on_client_disconnected',
+  'on_message_publish',
+];
+const IS_SENT = where<string>('event', `here: only ${SENT.join(', ')} are sent`, (event) => SENT.includes(event));
+const HAS_PAYLOADS = anyOf('without the event on_message_publish', [
+  where<readonly { readonly event: string }[]>('events', '', (events) =>
+    events.some(({ event }) => event === 'on_message_publish'),
+  ),
+  where<ReadonlyMap<string, { readonly to_webhook: boolean }>>('rules.named', '', (rules) =>
+    [...rules.values()].some((rule) => rule.to_webhook),
+  ),
+]);
+
+const EVENT = block(
+  {
+    event: word(
+      [
+        'on_client_connect',
+        'on_client_connack',
+        'on_client_connected',
+        'on_client_disconnected',
+        'on_client_subscribe',
+        'on_client_unsubscribe',
+        'on_session_subscribed',
+        'on_session_unsubscribed',
+        'on_session_terminated',
+        'on_message_publish',
+        'on_message_delivered',
+        'on_message_acked',
+      ],
+      { text: 'Event to report.', example: 'on_message_publish', when: IS_SENT },
+    ),
+    topic: text({
+      default: null,
+      text: 'For on_message_publish: topic filter of the messages.',
+      check: checkTopicFilter,
+      example: 'a/#',
+      when: is('event', 'on_message_publish'),
+    }),
+  },
+  { unknown: 'warn', text: 'One event.' },
+);
+export const WEBHOOK = optional(
+  {
+    enable: flag({ default: true, text: 'Whether events are sent.', when: ALWAYS }),
+    url: masked(
+      maskUrl,
+      text({
+        text: 'URL that receives the events as POST requests.',
+        example: 'http://127.0.0.1:8080/events',
+        doubt: urlHostProblem,
+        when: ALWAYS,
+      }),
+    ),
+    headers: pairs({
+      secret: SECRET_HEADER,
+      text: 'Headers to send.',
+      example: { 'content-type': 'application/json' },
+      when: ALWAYS,
+    }),
+    body: block(
+      {
+        encoding: word(['plain', 'base64', 'base62'], {
+          default: 'plain',
+          text: 'Encoding of payloads.',
+          when: HAS_PAYLOADS,
+        }),
+      },
+      { unknown: 'warn', text: 'Format of the request body.' },
+    ),
+    pool_size: int({ default: 32, min: 1, max: 1024, text: 'Maximum number of concurrent requests.', when: ALWAYS }),
+    cancel_timeout: duration({ default: '5s', unit: 'ms', text: 'Time allowed for an answer.', when: ALWAYS }),
+    batch: block(
+      {
+        size: int({
+          default: 1,
+          min: 1,
+          max: 1000,
+          text:
+            'Maximum number of events in one request. ' +
+            '1 = one event per request, as NanoMQ sends them; more = always a JSON array of events.',
+          when: ALWAYS,
+        }),
+        interval: duration({
+          default: '100ms',
+          unit: 'ms',
+          text: 'Longest time an event waits for the request to fill.',
+          when: isNot('size', 1),
+        }),
+      },
+      { unknown: 'error', text: 'Sending several events in one request.' },
+    ),
+    events: list(EVENT, { text: 'Events to send.' }),
+    queue: QUEUE,
+    proxy_url: PROXY_URL,
+    tls: optional(TLS_CLIENT, { unknown: 'error', text: 'TLS settings for https:// URLs.', when: HTTPS }),
+    ssl: ignored('NanoMQ reads these and does not use them; use the block tls', 'block'),
+  },
+  { unknown: 'warn', text: 'Events sent to an HTTP service. Off without this block.' },
+);

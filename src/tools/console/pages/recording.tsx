@@ -1,0 +1,211 @@
+// Recording: what is recorded, messages of the past by topic filter and time, a field of them as a chart, all of them
+// as a file. Publishing them again: replays.tsx.
+import { useEffect, useState } from 'preact/hooks';
+import { DAY_MS } from '../../../core/base/text/units.ts';
+import type { RecordingJson } from '../../../features/recording/routes/recordings.ts';
+import { ApiError } from '../../admin/client.ts';
+import { call, can, urlOf } from '../lib/api.ts';
+import { usePages, useSettled } from '../lib/delayed.ts';
+import { literalOptions } from '../lib/form.ts';
+import { bytes, count, date, duration, rounded, short } from '../lib/format.ts';
+import { listValue } from '../lib/lists.ts';
+import { useData, useLoaded } from '../lib/live.ts';
+import { hrefOf } from '../lib/route.ts';
+import { t } from '../lib/words.ts';
+import { SwitchOn } from '../ui/changes.tsx';
+import { Chart } from '../ui/chart.tsx';
+import { Alert, Button, Choice, Empty, ExportLinks, Facts, Failed, Panel, TextField } from '../ui/parts.tsx';
+import { Payload, propertyRows } from '../ui/payload.tsx';
+import { type RecordingQuery, Replays } from './replays.tsx';
+
+const SINCE = ['10m', '1h', '24h', '7d'] as const;
+type Since = (typeof SINCE)[number];
+const PERIODS_MS: Readonly<Record<Since, number>> = {
+  '10m': 600_000,
+  '1h': 3_600_000,
+  '24h': DAY_MS,
+  '7d': 7 * DAY_MS,
+};
+const STATUS_MS = 5000;
+const PAGE = 50;
+const POINTS = 200;
+/** One for each topic that the gateway gives. */
+const COLOURS = ['one', 'two', 'three', 'four', 'five', 'six', 'seven', 'eight', 'nine', 'ten'];
+
+function StatusFacts({ now }: { readonly now: RecordingJson }) {
+  const limit = now.max_size === 0 ? t('no limit') : bytes(now.max_size);
+  return (
+    <>
+      <Alert>{now.last_error}</Alert>
+      <Facts
+        rows={[
+          [t('Recorded topics'), now.topics.length === 0 ? t('none now') : now.topics.join('  ')],
+          [t('Messages'), now.messages === null ? '–' : count(now.messages)],
+          [t('Size'), now.bytes === null ? '–' : t('{n} of {m}', { n: bytes(now.bytes), m: limit })],
+          [t('Kept for'), now.keep_ms === 0 ? t('no limit') : duration(now.keep_ms)],
+          [t('Oldest'), now.oldest === null ? '–' : date(now.oldest)],
+          [t('Not recorded'), now.missed === 0 ? t('none') : <b class="warn-text">{count(now.missed)}</b>],
+        ]}
+      />
+    </>
+  );
+}
+
+/** @param total how many messages the recording has. A list that is being read does not follow it by itself. */
+export function Messages({ wanted, total }: { readonly wanted: RecordingQuery; readonly total?: number | null }) {
+  const [seen, setSeen] = useState(total);
+  const [open, setOpen] = useState<number | null>(null);
+  const asked = useSettled(wanted);
+  const load = (after?: string) => call('GET /recording/messages', { ...asked, limit: PAGE, after });
+  const key = JSON.stringify([asked, seen]);
+  const { rows: loaded, error, more } = usePages(load, key);
+  const rows = loaded ?? [];
+  useEffect(() => setOpen(null), [key]);
+  useEffect(() => void (rows.length === 0 && setSeen(total)), [total]);
+  return (
+    <>
+      <Failed error={error} />
+      {rows.length > 0 && seen !== total && <Button onClick={() => setSeen(total)}>{t('Newer messages')}</Button>}
+      {loaded?.length === 0 && error === null && <Empty>{t('No messages in this period.')}</Empty>}
+      <ol class="plain recorded">
+        {rows.map((row, i) => (
+          <li key={`${row.time}/${i}`}>
+            <button
+              type="button"
+              class="row-button"
+              aria-expanded={open === i}
+              onClick={() => setOpen(open === i ? null : i)}
+            >
+              <time>{date(row.time)}</time>
+              <code class="row-name">{row.topic}</code>
+              <span class="muted">{bytes(row.bytes)}</span>
+              <span class="happening-text">{short(row.payload ?? row.payload_base64, 80)}</span>
+            </button>
+            {open === i && (
+              <div class="recorded-one">
+                <Facts
+                  rows={[
+                    [t('From'), row.from ?? '–'],
+                    ['QoS', row.qos],
+                    [t('Retained'), row.retain ? t('yes') : t('no')],
+                    ...propertyRows(row.properties),
+                  ]}
+                />
+                <Payload topic={row.topic} time={row.time} base64={row.payload_base64} total={row.bytes} />
+              </div>
+            )}
+          </li>
+        ))}
+      </ol>
+      {more !== null && <Button onClick={more}>{t('Older messages')}</Button>}
+    </>
+  );
+}
+
+/** Plots the first topics of a filter that have numbers in one chart, each point at its own time. */
+export function Series({ wanted, field }: { readonly wanted: RecordingQuery; readonly field: string }) {
+  const asked = useSettled({ ...wanted, field, points: POINTS });
+  // The title stays with the lines that it was asked for.
+  const load = async () => ({ ...asked, series: (await call('GET /recording/series', asked)).data });
+  const lines = useLoaded(load, JSON.stringify(asked));
+  const found = (lines.value?.series ?? []).filter(({ points }) => points.length > 0);
+  if (lines.value === null) return <Failed error={lines.error} />;
+  const isCut = lines.value.series.some(({ cut }) => cut);
+  if (found.length === 0)
+    return (
+      <Empty>{isCut ? t('No numbers found in the first messages. Narrow the filter.') : t('No numbers found.')}</Empty>
+    );
+  const times = [...new Set(found.flatMap(({ points }) => points.map(({ time }) => time)))].sort((a, b) => a - b);
+  const drawn = found.map(({ topic, points }, i) => {
+    const means = new Map(points.map(({ time, mean }) => [time, mean]));
+    return { label: topic, colour: COLOURS[i], values: times.map((time) => means.get(time) ?? null) };
+  });
+  return (
+    <>
+      <Chart
+        label={lines.value.field || t('Payload')}
+        note={t('mean over {n}:', { n: duration(PERIODS_MS[lines.value.from.slice(1) as Since] / POINTS) })}
+        times={times.map((time) => time / 1000)}
+        format={rounded}
+        lines={drawn}
+        height={200}
+        spans
+      />
+      {found.length === COLOURS.length && (
+        <p class="warn-text">{t('A chart has at most ten topics. Narrow the filter to see others.')}</p>
+      )}
+      {isCut && <p class="warn-text">{t('The chart does not show all messages.')}</p>}
+    </>
+  );
+}
+
+/** `hasFile`: without a store, the recording needs a file of its own, and that a restart. */
+function Nothing({ hasFile, onDone }: { readonly hasFile: boolean; readonly onDone: () => void }) {
+  const [filter, setFilter] = useState('#');
+  const [file, setFile] = useState('tidegate-archive.db');
+  const values = () => ({ 'record.topics': listValue(filter), ...(hasFile ? {} : { 'record.path': file }) });
+  return (
+    <Panel title={t('Nothing is recorded')}>
+      <SwitchOn label={t('Start recording')} values={values} subject={[filter, file]} onDone={onDone}>
+        <TextField label={t('Topics to record')} value={filter} onValue={setFilter} mono />
+        {!hasFile && <TextField label={t('File of the recording')} value={file} onValue={setFile} mono />}
+      </SwitchOn>
+    </Panel>
+  );
+}
+
+export function RecordingPage() {
+  const status = useData('GET /recording', {}, STATUS_MS);
+  const [topic, setTopic] = useState('#');
+  const [since, setSince] = useState<Since>('1h');
+  const [field, setField] = useState('');
+  const [drawn, setDrawn] = useState<{ readonly field: string; readonly turn: number } | null>(null);
+  if (status.error instanceof ApiError && status.error.status === 404)
+    return <Nothing hasFile={false} onDone={status.reload} />;
+  const now = status.value;
+  if (now === null)
+    return status.error === null ? <Empty>{t('Waiting for data.')}</Empty> : <Failed error={status.error} />;
+  const wanted = { topic: topic === '' ? '#' : topic, from: `-${since}` };
+  return (
+    <>
+      {now.topics.length === 0 && <Nothing hasFile onDone={status.reload} />}
+      <Panel
+        title={t('Recording')}
+        tools={
+          can('admin') &&
+          now.topics.length > 0 && <a href={hrefOf('configuration', 'record.topics')}>{t('Change or stop')}</a>
+        }
+      >
+        <StatusFacts now={now} />
+      </Panel>
+      {!can('operator') ? (
+        <Empty>{t('Viewing recorded messages requires the operator role.')}</Empty>
+      ) : (
+        <>
+          <div class="bar">
+            <TextField label={t('Topic filter')} value={topic} onValue={setTopic} mono />
+            <Choice label={t('Since')} value={since} onValue={setSince} options={literalOptions(SINCE)} />
+            <ExportLinks file={(format) => urlOf('GET /recording/export', { ...wanted, format })} />
+          </div>
+          <Panel title={t('As a chart')}>
+            <div class="bar">
+              <TextField
+                label={t('JSON field')}
+                hint={t('such as data.temperature; empty: the payload is a number')}
+                value={field}
+                onValue={setField}
+                mono
+              />
+              <Button onClick={() => setDrawn({ field, turn: (drawn?.turn ?? 0) + 1 })}>{t('Draw')}</Button>
+            </div>
+            {drawn !== null && <Series key={drawn.turn} wanted={wanted} field={drawn.field} />}
+          </Panel>
+          <Panel title={t('Recorded messages')}>
+            <Messages wanted={wanted} total={now.messages} />
+          </Panel>
+          <Replays wanted={wanted} />
+        </>
+      )}
+    </>
+  );
+}

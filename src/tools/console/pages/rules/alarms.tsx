@@ -1,0 +1,136 @@
+// The topics that a rule reports: the silent ones of `silent_for`, and the alarms of `for`. An operator can forget one,
+// as after a sensor was removed.
+import { useState } from 'preact/hooks';
+import type { AlarmJson, SilentTopicJson } from '../../../../features/rules/routes.ts';
+import { call, can } from '../../lib/api.ts';
+import { useSettled } from '../../lib/delayed.ts';
+import { count, date } from '../../lib/format.ts';
+import { useLoaded, useReply } from '../../lib/live.ts';
+import { hrefOf } from '../../lib/route.ts';
+import { t } from '../../lib/words.ts';
+import { Badge, Failed, IconButton, TextField } from '../../ui/parts.tsx';
+import { Table, type TableColumn } from '../../ui/table.tsx';
+import { attempt } from '../../ui/toast.tsx';
+
+const EVERY_MS = 2000;
+const SHOWN = 20;
+/** Of each rule, on the Overview. */
+const SUMMED_UP = 5;
+
+interface RuleTopicsProps {
+  readonly name: string;
+  /** How many topics the list has. */
+  readonly total: number;
+  readonly onChanged: () => void;
+}
+
+interface ListProps<Row> extends RuleTopicsProps {
+  readonly list: 'silent' | 'alarms';
+  readonly columns: readonly TableColumn<Row>[];
+  readonly words: { readonly table: string; readonly search: string; forgotten(topic: string): string };
+}
+
+function TopicList<Row extends { readonly topic: string }>({
+  name,
+  total,
+  onChanged,
+  list,
+  columns,
+  words,
+}: ListProps<Row>) {
+  const [search, setSearch] = useState('');
+  const asked = useSettled({ name, search, limit: SHOWN });
+  const { value, error, reload } = useLoaded(
+    () => call(`GET /rules/{name}/${list}`, asked),
+    JSON.stringify(asked),
+    EVERY_MS,
+  );
+  const forget = async (topic: string): Promise<void> => {
+    await attempt(() => call(`DELETE /rules/{name}/${list}/{topic}`, { name, topic }), words.forgotten(topic));
+    reload();
+    onChanged();
+  };
+  const forgetting: TableColumn<Row> = {
+    title: t('Forget'),
+    cell: ({ topic }) => (
+      <IconButton icon="trash" label={t('Forget {topic}', { topic })} onClick={() => void forget(topic)} />
+    ),
+  };
+  const more = (value?.meta.count ?? 0) - SHOWN;
+  return (
+    <>
+      {(total > SHOWN || search !== '') && <TextField label={words.search} value={search} onValue={setSearch} mono />}
+      <Failed error={error} />
+      <Table
+        label={words.table}
+        rows={value?.data as readonly Row[] | undefined}
+        columns={can('operator') ? [...columns, forgetting] : columns}
+        keyOf={({ topic }) => topic}
+      />
+      {more > 0 && <p class="note">{t('and {n} more', { n: count(more) })}</p>}
+    </>
+  );
+}
+
+function timeOf(text: string): string {
+  return date(Date.parse(text));
+}
+
+export function SilentTopics(props: RuleTopicsProps) {
+  const columns: TableColumn<SilentTopicJson>[] = [
+    { title: t('Silent topic'), cell: ({ topic }) => <code>{topic}</code> },
+    { title: t('Last message'), cell: ({ last }) => (last === null ? t('unknown') : timeOf(last)) },
+  ];
+  const words = {
+    table: t('Silent topics of {n}', { n: props.name }),
+    search: t('Search silent topics'),
+    forgotten: (topic: string) => t('{topic} is not watched until its next message.', { topic }),
+  };
+  return <TopicList {...props} list="silent" columns={columns} words={words} />;
+}
+
+function stateBadge({ state }: AlarmJson) {
+  return state === 'raised' ? <Badge state="bad" text={t('raised')} /> : <Badge state="info" text={t('waiting')} />;
+}
+
+export function Alarms(props: RuleTopicsProps) {
+  const columns: TableColumn<AlarmJson>[] = [
+    { title: t('Topic'), cell: ({ topic }) => <code>{topic}</code> },
+    { title: t('Alarm'), cell: stateBadge },
+    { title: t('True since'), cell: ({ since }) => timeOf(since) },
+    { title: t('Due at'), cell: ({ due }) => (due === null ? '–' : timeOf(due)) },
+  ];
+  const words = {
+    table: t('Alarms of {n}', { n: props.name }),
+    search: t('Search alarms'),
+    forgotten: (topic: string) => t('The alarm of {topic} has ended.', { topic }),
+  };
+  return <TopicList {...props} list="alarms" columns={columns} words={words} />;
+}
+
+/** The first alarms of a rule, as items of a list. */
+export function AlarmLines({ name }: { readonly name: string }) {
+  const { value } = useReply('GET /rules/{name}/alarms', { name, limit: SUMMED_UP }, EVERY_MS);
+  const more = (value?.meta.count ?? 0) - SUMMED_UP;
+  const rule = <a href={hrefOf('rules')}>{name}</a>;
+  return (
+    <>
+      {value?.data.map((alarm) => (
+        <li key={alarm.topic}>
+          {stateBadge(alarm)}
+          <span>
+            {rule} <code>{alarm.topic}</code> {t('since {time}', { time: timeOf(alarm.since) })}
+            {alarm.due !== null && `, ${t('due at {time}', { time: timeOf(alarm.due) })}`}
+          </span>
+        </li>
+      ))}
+      {more > 0 && (
+        <li>
+          <span>
+            {rule} {t('and {n} more', { n: count(more) })}
+          </span>
+        </li>
+      )}
+    </>
+  );
+}

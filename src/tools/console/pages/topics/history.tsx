@@ -1,0 +1,56 @@
+// A topic's recorded messages, and a chart of one numeric field. Part of detail.tsx; renders nothing if the topic
+// has no recording.
+import { useState } from 'preact/hooks';
+import type { RecordedMessageJson } from '../../../../features/recording/routes/recordings.ts';
+import { call } from '../../lib/api.ts';
+import { literalOptions } from '../../lib/form.ts';
+import { leavesOf } from '../../lib/json-leaves.ts';
+import { useLoaded } from '../../lib/live.ts';
+import { t } from '../../lib/words.ts';
+import { Choice, SelectField } from '../../ui/parts.tsx';
+import { Messages, Series } from '../recording.tsx';
+
+const SINCE = ['1h', '24h', '7d'] as const;
+type Since = (typeof SINCE)[number];
+
+/** The newest recorded message; null where there is none, or no recording. */
+async function newestOf(topic: string): Promise<RecordedMessageJson | null> {
+  const { data: topics } = await call('GET /recording/topics', { topic });
+  const newest = topics[0]?.newest;
+  if (newest === undefined) return null;
+  return (await call('GET /recording/messages', { topic, from: String(newest), limit: 1 })).data[0] ?? null;
+}
+
+/** Paths of the numbers in a payload. */
+function numbersIn(payload: string | undefined): string[] {
+  const leaves = payload === undefined ? null : leavesOf(payload);
+  return (leaves ?? []).filter(({ value }) => typeof value === 'number').map(({ path }) => path);
+}
+
+export function TopicHistory({ topic }: { readonly topic: string }) {
+  const [since, setSince] = useState<Since>('24h');
+  const [asked, setAsked] = useState<string | null>(null);
+  const newest = useLoaded(() => newestOf(topic), topic).value;
+  if (newest === null) return null;
+  const numbers = numbersIn(newest.payload);
+  const field = numbers.find((path) => path === asked) ?? numbers[0] ?? null;
+  const wanted = { topic, from: `-${since}` };
+  return (
+    <section aria-label={t('Recorded messages')}>
+      <h3>{t('Recorded messages')}</h3>
+      <div class="bar">
+        <Choice label={t('Since')} value={since} onValue={setSince} options={literalOptions(SINCE)} />
+        {field !== null && numbers.length > 1 && (
+          <SelectField
+            label={t('JSON field')}
+            value={field}
+            onValue={setAsked}
+            options={numbers.map((path) => [path, path])}
+          />
+        )}
+      </div>
+      {field !== null && <Series wanted={wanted} field={field} />}
+      <Messages wanted={wanted} />
+    </section>
+  );
+}

@@ -1,0 +1,85 @@
+// A message payload, in the best-fitting or user-selected format.
+import { useEffect, useState } from 'preact/hooks';
+import { wholeCharacters } from '../../../core/base/text/cut.ts';
+import type { Packing } from '../lib/binary.ts';
+import { asText, fromBase64, hexDump, prettyJson, VIEW_CHARACTERS } from '../lib/bytes.ts';
+import { short, bytes as sizeText } from '../lib/format.ts';
+import { t } from '../lib/words.ts';
+import { Choice, Scroll } from './parts.tsx';
+import { type Received, SparkplugMessage } from './sparkplug.tsx';
+
+/** Also below a mount point, the prefix of a bridge or $sparkplug/certificates. */
+const SPARKPLUG_TOPIC = /(?:^|\/)spBv1\.0\/[^/]+\/[ND](?:BIRTH|DATA|DEATH|CMD)\//;
+
+const PACKINGS = [
+  ['cbor', 'CBOR'],
+  ['msgpack', 'MessagePack'],
+] as const;
+
+type Unpack = (bytes: Uint8Array, packing: Packing) => string | null;
+type View = 'text' | 'json' | 'hex' | 'base64' | 'sparkplug' | Packing;
+
+/** The MQTT 5 properties of a message, as rows of Facts. */
+export function propertyRows(properties: Readonly<Record<string, unknown>>): (readonly [string, string])[] {
+  return Object.entries(properties).map(([name, value]) => [name, short(value, 2000)]);
+}
+
+/** Shows bytes as text, JSON, hex, base64, CBOR, MessagePack or Sparkplug B; defaults to the best fit. */
+export function Payload({ base64, topic, time, total }: Received & { readonly total?: number }) {
+  const raw = fromBase64(base64);
+  const isCut = (total ?? 0) > raw.length;
+  const text = asText(isCut ? wholeCharacters(raw) : raw);
+  const json = text === null ? null : prettyJson(text);
+  const [chosen, setChosen] = useState<View | null>(null);
+  const best: View = text === null ? 'hex' : json !== null && /^\s*[[{]/.test(text) ? 'json' : 'text';
+  const sparkplug = SPARKPLUG_TOPIC.test(topic);
+  const view = chosen ?? (sparkplug && !isCut ? 'sparkplug' : best);
+  const packing = view === 'cbor' || view === 'msgpack' ? view : null;
+  // The decoders are loaded on demand.
+  const [unpack, setUnpack] = useState<Unpack | null>(null);
+  useEffect(() => {
+    if (packing !== null && unpack === null)
+      void import('../lib/binary.ts').then((module) => setUnpack(() => module.unpacked));
+  }, [packing, unpack]);
+  const views: Readonly<Record<Exclude<View, Packing>, () => string>> = {
+    text: () => text ?? t('Not valid UTF-8 text.'),
+    json: () => json ?? t('Not valid JSON.'),
+    hex: () => hexDump(raw),
+    base64: () => base64,
+    sparkplug: () => '',
+  };
+  const shown =
+    packing === null
+      ? views[view as Exclude<View, Packing>]()
+      : unpack === null
+        ? '…'
+        : (unpack(raw, packing) ?? t('Not valid {n}.', { n: packing === 'cbor' ? 'CBOR' : 'MessagePack' }));
+  return (
+    <div class="payload">
+      <div class="payload-head">
+        <Choice
+          label={t('Show payload as')}
+          value={view}
+          onValue={setChosen}
+          options={[
+            ...(sparkplug ? [['sparkplug', 'Sparkplug B'] as const] : []),
+            ['text', t('Text')],
+            ['json', 'JSON'],
+            ['hex', 'Hex'],
+            ['base64', 'Base64'],
+            ...(sparkplug ? [] : PACKINGS),
+          ]}
+        />
+        <span class="muted">{sizeText(total ?? raw.length)}</span>
+      </div>
+      {view === 'sparkplug' ? (
+        <SparkplugMessage base64={base64} topic={topic} time={time} />
+      ) : (
+        <Scroll look="payload-box" label={t('Payload')}>
+          <pre>{raw.length === 0 ? t('(empty)') : short(shown, VIEW_CHARACTERS)}</pre>
+        </Scroll>
+      )}
+      {isCut && <p class="note">{t('Only the first {n} are shown.', { n: sizeText(raw.length) })}</p>}
+    </div>
+  );
+}

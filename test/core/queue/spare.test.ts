@@ -1,0 +1,207 @@
+// Spare room is given back (src/core/queue/spare.ts), in a real store of 16 MB with messages of 1 KB.
+import { rmSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { limitsOf, newEnvelope, type Queue, type QueueLimits } from '../../../src/core/queue/queue.ts';
+import { FakeClock } from '../../harness/clock.ts';
+import { message, storeClock, storePath, testJournal } from '../../harness/journal.ts';
+import { testQueues } from '../../harness/queues.ts';
+import { until } from '../../harness/wait.ts';
+
+const MB = 2 ** 20;
+/** Nearly all that one queue can have of this store. */
+const OUTAGE = 11_000;
+const BURST = 100;
+const DENIAL = 'the remote broker refuses it: not authorised';
+const UNWRITTEN = limitsOf(null, {
+  assured: { count: 1024, bytes: 16 * MB },
+  overflow: 'drop_newest',
+  atShare: 'refuse',
+  isPooled: true,
+});
+
+async function setUp(budget = 4 * MB, path = storePath()) {
+  const clock = new FakeClock();
+  const { journal } = testJournal(path, { maxSize: 16 * MB, clock: storeClock(clock) });
+  const { queues } = testQueues({ clock, store: journal, budget });
+  const restored = await journal.load();
+  const stop = async (): Promise<void> => {
+    queues.stop();
+    await journal.close();
+  };
+  onTestFinished(async () => {
+    await stop();
+    rmSync(dirname(dirname(path)), { recursive: true, force: true });
+  });
+  let serial = 0;
+  return {
+    queues,
+    path,
+    stop,
+    session(clientId: string, online = false, limits = UNWRITTEN): Queue {
+      journal.sessionPut({ clientId, username: null, expiresAt: 0, expiryInterval: 60, version: 5 });
+      const queue = queues.forSession(clientId, true, { bookMemory() {}, count() {} }, limits);
+      const cursor = restored.sessions.find(({ session }) => session.clientId === clientId)?.queue;
+      if (cursor != null) queue.restore(0, cursor);
+      queue.online = online;
+      return queue;
+    },
+    bridge(name: string, localTopic: string, limits: Partial<QueueLimits> = {}): Queue {
+      const queue = queues.open(name, limitsOf(null, { withTaken: true, ...limits }));
+      queue.prioritize({ list: [{ localTopic, priority: 0, identity: '' }], rulesOf: () => [] });
+      return queue;
+    },
+    /** Publishes numbered messages, on each topic in turn, to the queues of that topic. */
+    async publish(count: number, routes: Record<string, readonly Queue[]>, each = (): void => {}): Promise<void> {
+      for (let i = 1; i <= count; i++) {
+        for (const [topic, receivers] of Object.entries(routes)) {
+          const one = message(topic, `${++serial}`.padEnd(1024));
+          for (const queue of receivers)
+            if (queue.append(one, newEnvelope(1)) === 'refused') throw new Error('refused');
+        }
+        each();
+        if (i % BURST > 0) continue;
+        await new Promise<void>((resolve) => journal.whenDurable(resolve));
+        clock.advance(10);
+      }
+    },
+  };
+}
+
+async function numbersIn(queue: Queue | null): Promise<number[]> {
+  const numbers: number[] = [];
+  for await (const entry of queue?.browse() ?? []) numbers.push(Number(Buffer.from(entry.message.payload).toString()));
+  return numbers;
+}
+
+const range = (first: number, last: number): number[] => Array.from({ length: last - first + 1 }, (_, i) => first + i);
+
+test.for([
+  ['an uplink', {}],
+  ['a work queue', { overflow: 'block', atShare: 'refuse' }],
+] as const)('%s gets the room of an abandoned session, which keeps its newest messages', async ([, limits]) => {
+  const { session, bridge, publish } = await setUp();
+  const [abandoned, claimant] = [session('a'), bridge('mqtt:up', 'up', limits)];
+  await publish(3500, { other: [abandoned] });
+  await publish(5000, { up: [claimant] });
+  expect(abandoned.length).toBe(3500);
+  await publish(OUTAGE - 5000, { up: [claimant] });
+  expect([claimant.length, abandoned.length < 3500]).toEqual([OUTAGE, true]);
+  expect(await numbersIn(abandoned)).toEqual(range(3501 - abandoned.length, 3500));
+});
+
+test.for([
+  ['gets the room of an absent push', 'a', true],
+  ['takes no message from a push that it has too', 'b', false],
+] as const)('a session with written limits %s', async ([, pushed, isGiven]) => {
+  const { session, bridge, publish } = await setUp();
+  const written = session('s', false, { ...UNWRITTEN, assured: undefined });
+  written.user = { readable() {}, dropped() {}, filters: () => ['b'] };
+  const push = bridge('nng:push', pushed, { assured: { count: 1024, bytes: MB }, overflow: 'drop_newest' });
+  await publish(3000, isGiven ? { a: [push] } : { b: [push, written] });
+  const before = push.length;
+  await publish(OUTAGE - written.length, { b: [written] });
+  expect([written.length, before, push.length < before]).toEqual([OUTAGE, 3000, isGiven]);
+});
+
+test('a session that has got nothing since a restart gives its room back too', async () => {
+  const before = await setUp();
+  await before.publish(3500, { other: [before.session('a')] });
+  await before.stop();
+  const { session, bridge, publish } = await setUp(4 * MB, before.path);
+  const [abandoned, uplink] = [session('a'), bridge('mqtt:up', 'up')];
+  expect(abandoned.length).toBe(3500);
+  await publish(OUTAGE, { up: [uplink] });
+  expect([uplink.length, abandoned.length < 3500]).toEqual([OUTAGE, true]);
+});
+
+test('a session keeps 1,024 messages however long the outage is', async () => {
+  const { session, bridge, publish } = await setUp();
+  const [abandoned, uplink] = [session('a'), bridge('mqtt:up', 'up')];
+  await publish(3500, { other: [abandoned] });
+  await publish(16_000, { up: [uplink] });
+  expect(await numbersIn(abandoned)).toEqual(range(3500 - 1023, 3500));
+  expect(uplink.length).toBeGreaterThan(OUTAGE);
+});
+
+test('an uplink gets the room of a slow subscriber, which goes on getting its messages in order', async () => {
+  const { session, bridge, publish } = await setUp();
+  const [slow, uplink] = [session('s', true), bridge('mqtt:up', 'up')];
+  const got: number[] = [];
+  const read = (): boolean => {
+    const entry = slow.take();
+    if (entry === null) return false;
+    got.push(Number(Buffer.from(entry.message.payload).toString()));
+    slow.done(entry);
+    return true;
+  };
+  let calls = 0;
+  const readSlowly = (): void => void (++calls % 20 === 0 && read());
+  await publish(12_000, { other: [slow] }, readSlowly);
+  await publish(OUTAGE, { up: [uplink], other: [slow] }, readSlowly);
+  expect(uplink.length).toBe(OUTAGE);
+  await until(() => {
+    while (read());
+    return slow.length === 0;
+  });
+  expect(got).toEqual([...new Set(got)].sort((a, b) => a - b));
+  expect(got.length + slow.totals.dropped).toBe(12_000 + OUTAGE);
+});
+
+test('a session loses nothing that the uplink has too, until the uplink has dropped it', async () => {
+  const { session, bridge, publish } = await setUp();
+  const [same, uplink] = [session('a'), bridge('mqtt:up', 'up')];
+  await publish(3000, { up: [same, uplink] });
+  await publish(9300, { up: [uplink] });
+  expect([same.length, uplink.length]).toEqual([3000, 12_300]);
+  await publish(6000, { up: [uplink] });
+  expect([same.length, uplink.length > OUTAGE]).toEqual([1024, true]);
+});
+
+test('a session gives up what only it has, behind messages that the uplink has too', async () => {
+  const { session, bridge, publish } = await setUp();
+  const [mixed, uplink] = [session('a', true), bridge('mqtt:up', 'up')];
+  await publish(1200, { up: [mixed, uplink] });
+  await publish(2500, { other: [mixed] });
+  mixed.online = false;
+  await publish(OUTAGE - 1200, { up: [uplink] });
+  expect([uplink.length, (await numbersIn(mixed)).slice(0, 1000)]).toEqual([OUTAGE, range(1, 1000)]);
+});
+
+test('the room of what a subscriber has just taken counts, although the store has not freed it yet', async () => {
+  const { session, bridge, publish } = await setUp(64 * MB);
+  const [quick, uplink] = [session('s', true), bridge('mqtt:up', 'up')];
+  await publish(4000, { other: [quick] });
+  await publish(7000, { up: [uplink] });
+  for (let entry = quick.take(); entry !== null; entry = quick.take()) quick.done(entry);
+  for (let i = 0; i < 3000; i++) uplink.append(message('up', ''.padEnd(1024)), newEnvelope(1));
+  await publish(BURST, { up: [uplink] });
+  expect([quick.totals.delivered > 3000, uplink.totals.dropped]).toEqual([true, 0]);
+});
+
+test('a session with written limits gives nothing back', async () => {
+  const { session, bridge, publish } = await setUp();
+  const [kept, uplink] = [session('a', false, { ...UNWRITTEN, assured: undefined }), bridge('mqtt:up', 'up')];
+  await publish(3500, { other: [kept] });
+  await publish(OUTAGE, { up: [uplink] });
+  expect([kept.length, uplink.length < OUTAGE]).toEqual([3500, true]);
+});
+
+test('the dead letters of denials go before the messages of a session, and other dead letters stay', async () => {
+  const { session, bridge, publish, queues } = await setUp();
+  const [abandoned, denied, table] = [session('a'), bridge('mqtt:up', 'up'), queues.open('table:t', limitsOf(null))];
+  await publish(1500, { other: [abandoned] });
+  denied.online = true;
+  await publish(9000, { up: [denied] }, () => {
+    const entry = denied.take();
+    if (entry !== null) denied.deadLetter(entry, entry.sequence % 3000 === 1 ? 'it is too large' : DENIAL);
+  });
+  expect(queues.spareHolders().map(({ name, isDeadLetters }) => [name, isDeadLetters])).toEqual([
+    ['mqtt:up', true],
+    ['client:a', false],
+  ]);
+  await publish(10_000, { row: [table] });
+  const dead = await numbersIn(denied.deadLetters);
+  expect([table.length, abandoned.length, dead.length]).toEqual([10_000, 1500, denied.deadLetters?.length]);
+  expect(dead.slice(0, 3)).toEqual([1501, 4501, 7501]);
+});
