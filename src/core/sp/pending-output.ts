@@ -45,12 +45,13 @@ export class PendingOutput {
   /**
    * An upper bound, in positions of the pipe.
    * @param isOrderly the connection has ended without an error
+   * @param isRough as in PeerState.unreadBytes()
    */
-  bytes(isOrderly = false): number {
+  bytes(isOrderly = false, isRough = false): number {
     const { pipe, peer } = this;
     const unacknowledged = pipe.isLocal ? 0 : (peer.unacknowledgedBytes() ?? 0);
     if (unacknowledged > 0) this.watch();
-    const unread = pipe.dependsOnReading && !(isOrderly && peer.hasClosed) ? (peer.unreadBytes() ?? 0) : 0;
+    const unread = pipe.dependsOnReading && !(isOrderly && peer.hasClosed) ? (peer.unreadBytes(isRough) ?? 0) : 0;
     // The library of a peer that is behind holds the last frame or TLS record that it has read, and drops it too.
     const held = unread === 0 ? 0 : pipe.connection.tls === null ? 1 : TLS_RECORD_BYTES;
     return Math.max(unacknowledged, unread + held) * (pipe.connection.kind.startsWith('ws') ? WEBSOCKET_SCALE : 1);

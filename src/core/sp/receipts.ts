@@ -30,6 +30,8 @@ export class Receipts {
   private written = 0;
   private taken = 0;
   private askedMs = -1;
+  /** Only the last write is pending, and the kernel has not been asked since. The next question may then be rough. */
+  private isJustWritten = false;
   private largestBytes: number;
   private readonly trials: Trial[] = [];
   /** The end of the last message with a receipt. */
@@ -91,13 +93,15 @@ export class Receipts {
   /** The transport has accepted more bytes. */
   took(bytes: number): void {
     if (this.state !== 'open') return;
+    this.isJustWritten = this.taken === this.written;
     this.written += bytes;
     this.askedMs = -1;
     if (this.pending === null) this.advance();
   }
 
-  private advance(isOrderly = false): void {
-    this.taken = Math.max(this.taken, this.written - (this.pending?.bytes(isOrderly) ?? 0));
+  private advance(isOrderly = false, isRough = false): void {
+    this.taken = Math.max(this.taken, this.written - (this.pending?.bytes(isOrderly, isRough) ?? 0));
+    this.isJustWritten = false;
     const { trials } = this;
     for (let i = trials.length - 1; i >= 0 && trials[i].untilMs === Number.POSITIVE_INFINITY; i--)
       if (trials[i].end <= this.taken) trials[i].untilMs = this.clock.mono() + TRIAL_MS;
@@ -109,7 +113,7 @@ export class Receipts {
     // Thousands of receipts are checked in a row, so the kernel is asked only after a write, and once a millisecond.
     if (this.taken < this.written && this.clock.mono() >= this.askedMs + 1) {
       this.askedMs = this.clock.mono();
-      this.advance();
+      this.advance(false, this.isJustWritten);
     }
     if (trials.length > 0 && this.state === 'open') {
       const nowMs = this.clock.mono();

@@ -84,8 +84,11 @@ export interface PeerState {
   readonly hasClosed: boolean;
   /** How many of `sentBytes` its machine lacks. */
   unacknowledgedBytes(): number | null;
-  /** How many of `sentBytes` its program has not read. TLS reads a whole record, which may hold minutes of work. */
-  unreadBytes(): number | null;
+  /**
+   * How many of `sentBytes` its program has not read. TLS reads a whole record, which may hold minutes of work.
+   * @param isRough unless it has read all, the last answer may stand, which spares the costly question to the kernel
+   */
+  unreadBytes(isRough?: boolean): number | null;
   /** Whether unreadBytes() falls only when the peer has read the whole of a write. */
   showsOnlyWholeWrites(): boolean;
   /** Whether its machine answers TCP. One whose program has stopped reading does. */

@@ -66,9 +66,9 @@ export class SocketPeerState implements PeerState {
     return this.bytesAfter(this.acknowledged);
   }
 
-  unreadBytes(): number | null {
+  unreadBytes(isRough = false): number | null {
     if (!this.isUnix && !this.isNear) return null;
-    if (!this.hasClosed && this.read !== this.output.sentBytes) this.askUnread();
+    if (!this.hasClosed && this.read !== this.output.sentBytes) this.askUnread(isRough);
     return this.bytesAfter(this.read);
   }
 
@@ -111,9 +111,10 @@ export class SocketPeerState implements PeerState {
     if (this.acknowledged !== null) this.unacknowledgedBytes();
   }
 
-  private askUnread(): void {
+  private askUnread(isRough: boolean): void {
     // Our end is asked first, so that bytes which move on meanwhile are counted twice and not missed.
     const ours = pendingOutput(descriptorOf(this.socket));
+    if (isRough && this.isUnix && this.read !== null && ours !== 0) return;
     const theirs = ours === null || (this.isUnix && ours === 0) ? ours : this.askPeersEnd();
     // The kernel discards the input of a closed socket, which would pass for reading. So this is asked last.
     if (ours !== null && hasHungUp(descriptorOf(this.socket))) this.read ??= 0;
