@@ -84,3 +84,11 @@ test('the judge complains of a loss that is not excused, and of a step back', ()
   for (const payload of ['a-3...', 'a-1...', 'a-1...']) account.got(payload);
   expect(account.complaints()).toEqual(['r lost 1 messages, the first a-2', 'r got a-1 after 3']);
 });
+
+test('a refusal excuses one late message of the box, and none of another source', () => {
+  const account = new Account('r', true);
+  const ids = ['a-2', 'a-1', 'box-2', 'box-1', 'box-4', 'box-3'];
+  for (const id of ids) account.owe(id, 10, false);
+  for (const id of ids) account.got(id);
+  expect(account.complaints(1)).toEqual(['r got a-1 after 2', 'r got box-3 after 4']);
+});

@@ -25,7 +25,7 @@ export class Account {
   private readonly missing = new Map<string, number>();
   private readonly excused = new Set<string>();
   private readonly latest = new Map<string, number>();
-  private readonly disorders: string[] = [];
+  private readonly disorders: { readonly source: string; readonly text: string }[] = [];
   private readonly name: string;
   private readonly keepsOrder: boolean;
 
@@ -66,7 +66,8 @@ export class Account {
     if (!this.missing.delete(id)) return;
     const [source, number] = id.split('-');
     const before = this.latest.get(source) ?? 0;
-    if (this.keepsOrder && Number(number) < before) this.disorders.push(`${this.name} got ${id} after ${before}`);
+    if (this.keepsOrder && Number(number) < before)
+      this.disorders.push({ source, text: `${this.name} got ${id} after ${before}` });
     this.latest.set(source, Number(number));
   }
 
@@ -74,7 +75,9 @@ export class Account {
   complaints(refusals = 0): string[] {
     const lost = this.lost();
     const losses = lost.length === 0 ? [] : [`${this.name} lost ${lost.length} messages, the first ${lost[0]}`];
-    return [...losses, ...(this.disorders.length > refusals ? this.disorders.slice(0, 3) : [])];
+    let excuses = refusals;
+    const disorders = this.disorders.filter(({ source }) => source !== 'box' || excuses-- <= 0);
+    return [...losses, ...disorders.slice(0, 3).map(({ text }) => text)];
   }
 
   /** @param mostCount only the largest messages count */

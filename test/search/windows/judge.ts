@@ -115,10 +115,9 @@ function* judgeSeries(rule: Rule, meter: number, observed: Observed): Iterable<s
   }
   for (const reading of readings) {
     const times = results.reduce((sum, result) => sum + timesIn(result, reading), 0);
-    const [least, most] =
-      reading.number >= astray
-        ? [0, mostOf(reading)]
-        : allowed(rule, reading, readings.slice(0, reading.number), observed.mayRepeatStart);
+    const [least, inTime] = allowed(rule, reading, readings.slice(0, reading.number), observed.mayRepeatStart);
+    // By its arrival, a reading may count although its own window has closed.
+    const most = reading.number >= astray ? mostOf(reading) : inTime;
     if (times < least || times > most) yield `${JSON.stringify(reading)} counts ${times} times`;
   }
 }
