@@ -103,13 +103,15 @@ export const PERSISTENCE = block(
       when: is('sync', 'ack'),
     }),
     commit_gap: duration({
-      default: '0',
+      // With a default, the block of an earlier reference file would no longer pass for a copy: see config/effects.ts.
+      default: null,
+      example: '100ms',
       unit: 'ms',
       max: 1000,
       restart: true,
       text:
         'With sync = ack: the least time between two commits, which spares flash memory if many devices wait for ' +
-        'each acknowledgement. Such a device can then send only one message in this time. 0 = none.',
+        'each acknowledgement. Such a device can then send only one message in this time. Absent = none.',
       when: is('sync', 'ack'),
     }),
     interval: duration({
