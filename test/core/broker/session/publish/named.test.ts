@@ -129,8 +129,13 @@ describe('plans', () => {
     [256, 256],
     [257, 1],
   ])('for %i topics take the memory of %i until the connection closes', async (count, kept) => {
-    const { accounts, names, resolve } = await connected();
-    for (let i = 0; i < count; i++) resolve(`old/${100 + i}`);
+    const { core, accounts, names, resolve } = await connected();
+    for (let i = 0; i < count; i++) {
+      const topic = `old/${100 + i}`;
+      // Only a cached topic keeps its plan, and the table's random hash may leave one out when its set is full.
+      core.router.known.add(topic, Buffer.from(topic), 0, topic.length);
+      resolve(topic);
+    }
     expect(accounts.caches.bytes).toBe(kept * (ENTRY_BYTES + 3 * OBJECT_BYTES + textBytes('new/100')));
     names.close();
     expect(accounts.caches.bytes).toBe(0);
