@@ -220,7 +220,7 @@ translated: setup ## record that docs/zh is up to date with the English pages
 site: setup ## the documentation as a site in dist/docs, which the console serves at /docs
 	npx tsx scripts/site/site.ts
 
-pictures: build peers ## take the screenshots for docs/guides/console.md, from the recommended site (Chromium, pynng)
+pictures: build peers ## take the screenshots for docs/features/console.md, from the recommended site (Chromium, pynng)
 	unshare -rnu sh -c 'hostname plant-7 && exec node --import tsx scripts/docs/pictures.ts'
 
 drawings: ## render docs/drawings/*.dot as SVG (Graphviz)

@@ -42,8 +42,8 @@ const FILES = new Map<string, () => string | Promise<string>>([
   ['docs/reference/rest.md', restMarkdown],
   ['docs/reference/metrics.md', metricsMarkdown],
   ['docs/reference/sys.md', sysMarkdown],
-  ['docs/start/from-mosquitto.md', fromMosquitto],
-  ['docs/start/from-nanomq.md', fromNanomq],
+  ['docs/reference/from-mosquitto.md', fromMosquitto],
+  ['docs/reference/from-nanomq.md', fromNanomq],
 ]);
 
 function present(path: string): string {

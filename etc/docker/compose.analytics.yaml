@@ -3,7 +3,7 @@
 #   docker compose logs -f worker
 # The worker here prints each frame that the bridge "out" sends (sensors:21.5). Put your own image in its place: it
 # needs the volume, and dials ipc:///run/tidegate/out.ipc (sub0) and ipc:///run/tidegate/in.ipc (pub0). For eKuiper see
-# docs/guides/analytics.md.
+# docs/jobs/analytics.md.
 services:
   worker:
     image: tidegate

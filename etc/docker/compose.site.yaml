@@ -1,7 +1,7 @@
-# A site that is run from a desk (docs/guides/sites.md): no console, and nothing but MQTT on this machine's port 1883.
+# A site that is run from a desk (docs/features/sites.md): no console, and nothing but MQTT on this machine's port 1883.
 # Put ca.pem, anna.pub, site.pem, site.key and passwd into a folder "secrets" that user 10001 can read. Then:
 #   SITE=plant-1 BROKER=tls+mqtt-tcp://central.example.com:8883 docker compose -f compose.site.yaml up -d
-# How to update it: docs/guides/updaters.md.
+# How to update it: docs/features/updaters.md.
 services:
   tidegate:
     build: { context: ../.., dockerfile: etc/docker/Dockerfile }

@@ -3,7 +3,7 @@
 #   printf %s 'a long password' > password.txt
 #   docker compose -f compose.standby.yaml up -d
 #   docker compose -f compose.standby.yaml kill a
-# MQTT requires user "tidegate" and that password. More: docs/guides/standby.md.
+# MQTT requires user "tidegate" and that password. More: docs/features/standby.md.
 x-tidegate: &tidegate
   build: { context: ../.., dockerfile: etc/docker/Dockerfile }
   image: tidegate

@@ -1,5 +1,5 @@
-// Generates docs/start/from-mosquitto.md from the importer's tables and docs/start/from-nanomq.md from the schema, so
-// that the pages always match the program. Called by docs.ts.
+// Generates docs/reference/from-mosquitto.md from the importer's tables and docs/reference/from-nanomq.md from the
+// schema, so that the pages always match the program. Called by docs.ts.
 import { MOSQUITTO_CHOICES } from '../../src/features/mosquitto-import/choices.ts';
 import type { Option, OptionVerdict } from '../../src/features/mosquitto-import/option.ts';
 import { OPTIONS } from '../../src/features/mosquitto-import/options.ts';
@@ -86,7 +86,7 @@ const DYNAMIC_SECURITY = `## Dynamic security
 \`plugin mosquitto_dynamic_security.so\` for all listeners becomes \`auth.dynamic_security\`; its JSON file is copied to
 \`FILE.dynamic-security.json\`, in the same format. \`mosquitto_ctrl dynsec\` works as it is, with all its commands. As there, an account decides
 alone on its name; \`password_file\` and \`acl_file\` are asked about what it leaves open
-([Accounts at run time](../guides/accounts.md)).
+([Accounts at run time](../features/accounts.md)).
 
 | case | mosquitto 2.0.11 | Tidegate |
 |---|---|---|
@@ -142,7 +142,7 @@ lists the restrictions if the file has "nanomq" in its name or a key that only N
 
 \`start\`, \`check\` and \`doctor\` take the options of \`nanomq start\`: \`--conf\`, \`--url\` (without a \`listeners\` block, only these URLs are
 opened), \`--http\`, \`--port\`, \`--msq_len\`, \`--log_level\`, \`--log_file\` and those for TLS. Options for threads have no effect. There is no
-\`--daemon\`: use [a service](service.md). With \`--nanomq-defaults\` the \`NANOMQ_*\` variables apply too. They override the file, with a
+\`--daemon\`: use [a service](../start/service.md). With \`--nanomq-defaults\` the \`NANOMQ_*\` variables apply too. They override the file, with a
 warning, because NanoMQ lets the file win.
 
 An \`include\` may name files below the folder of the main file only. A block with a name close to one of ours, or one that sounds like
@@ -163,8 +163,7 @@ const ALIASES: Readonly<Record<string, string>> = {
       '`false` leaves this request out',
     ]),
   ),
-  rules:
-    '`repub` is read as in NanoMQ, and so are [the databases](../guides/databases.md#nanomqs-keys) with `enable = true`',
+  rules: '`repub` is read as in NanoMQ, and so are [the databases](tables.md#nanomqs-keys) with `enable = true`',
   'bridges.aws': 'read as bridges.mqtt with `preset = aws-iot`',
 };
 
@@ -207,7 +206,7 @@ export function fromNanomq(): string {
     ];
   });
   const legend =
-    '**carried** means the same here, as [the reference](../reference/config.md) describes it. **left out** has no effect, and warns with its line. **not needed** is ignored without consequence.';
+    '**carried** means the same here, as [the reference](config.md) describes it. **left out** has no effect, and warns with its line. **not needed** is ignored without consequence.';
   return [NANOMQ_INTRO, '## Differences by choice', choices, '## Every key', legend, ...sections]
     .join('\n\n')
     .concat('\n');

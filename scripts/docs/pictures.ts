@@ -1,5 +1,5 @@
-// `make pictures`: the screenshots of docs/guides/console.md, one for each page of the console, as WebP in
-// docs/console/. It sets up the recommended site as docs/guides/whole-site.md does, with its hub, its Python worker and
+// `make pictures`: the screenshots of docs/features/console.md, one for each page of the console, as WebP in
+// docs/console/. It sets up the recommended site as docs/jobs/whole-site.md does, with its hub, its Python worker and
 // some devices, and opens the console in Chromium. The site keeps its usual ports, so it needs a network namespace.
 // Not part of `make docs`: screenshots differ from run to run. The language button needs a Chinese font.
 import assert from 'node:assert/strict';

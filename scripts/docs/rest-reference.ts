@@ -198,7 +198,7 @@ export async function restMarkdown(): Promise<string> {
     );
   return `${[
     '# REST reference',
-    'Generated from `/openapi.json` by `make docs`. [REST API](../guides/rest-api.md) explains login, paging and events.\n' +
+    'Generated from `/openapi.json` by `make docs`. [REST API](../features/rest-api.md) explains login, paging and events.\n' +
       'A field whose name ends in `?` is optional. The role is the lowest that may make the call: viewer, operator or admin.\n' +
       'Where a call lists *Data*, it answers with status 200 and an object that has an integer `code` and that `data`.\n' +
       `Besides the errors that it lists, every call with a role may answer ${COMMON_ERRORS.join(', ')}, ` +

@@ -111,6 +111,6 @@ export async function sysMarkdown(): Promise<string> {
     'Made by `make docs` from what a running gateway publishes.',
     'The gateway publishes these topics every `mqtt.sys_interval` (default 10 s), retained; counts of clients also when a client comes or\ngoes, and the topics of bridges when an SP peer does.\n`0` turns them off. Clients can read them where their permissions allow it, and never write them. Wildcards of other filters do\nnot match them.',
     ['| topic | |', '|---|---|', ...rows].join('\n'),
-    '`$SYS/brokers/client_status/<client id>` reports each client that connects or disconnects as JSON, not retained, in the form of NanoMQ.\n`$SYS/broker/connection/<client id>/state` is 1 or 0 for each bridge to a remote broker with `notifications`\n([mqtt-bridges.md](../concepts/mqtt-bridges.md)).',
+    '`$SYS/brokers/client_status/<client id>` reports each client that connects or disconnects as JSON, not retained, in the form of NanoMQ.\n`$SYS/broker/connection/<client id>/state` is 1 or 0 for each bridge to a remote broker with `notifications`\n([mqtt-bridges.md](../reference/mqtt-bridges.md)).',
   ].join('\n\n')}\n`;
 }

@@ -9,41 +9,34 @@ export interface Chapter {
 const within = (folder: string, names: string): string[] => names.split(' ').map((name) => `${folder}/${name}`);
 
 export const CHAPTERS: readonly Chapter[] = [
+  { title: 'Start', pages: ['index', 'contents', ...within('start', 'getting-started service containers moving-in')] },
   {
-    title: 'Start',
+    title: 'Ten jobs',
+    pages: within('jobs', 'databases alarms central-broker analytics deadlines cameras meters shifts bytes whole-site'),
+  },
+  { title: 'Delivery', pages: within('delivery', 'promises queues store') },
+  {
+    title: 'Security and operation',
+    pages: within('operation', 'users tls hardening changes backup upgrade monitoring troubleshooting message-path'),
+  },
+  {
+    title: 'Further features',
     pages: [
-      'index',
-      'contents',
-      ...within('start', 'getting-started service containers from-mosquitto from-nanomq from-nginx'),
+      ...within('features', 'local-workers patterns typescript requests ekuiper-neuron'),
+      ...within('features', 'rules windows values topics recording sparkplug'),
+      ...within('features', 'cloud metered-lines webhooks'),
+      ...within('features', 'console rest-api accounts quotas tracing'),
+      ...within('features', 'sites updaters standby proxy broker-engines embedding'),
     ],
-  },
-  {
-    title: 'Guides: connect',
-    pages: [
-      ...within('guides', 'whole-site analytics typescript local-workers requests ekuiper-neuron cameras'),
-      ...within('guides', 'central-broker metered-lines cloud webhooks proxy proxy-topics rest-api embedding'),
-    ],
-  },
-  {
-    title: 'Guides: process messages',
-    pages: within('guides', 'meters shifts bytes rules windows values databases topics recording sparkplug'),
-  },
-  { title: 'Guides: secure', pages: within('guides', 'tls users accounts quotas hardening') },
-  {
-    title: 'Guides: operate',
-    pages: within(
-      'guides',
-      'console monitoring tracing changes sites backup standby upgrade updaters troubleshooting message-path',
-    ),
-  },
-  {
-    title: 'Concepts',
-    pages: within('concepts', 'promises store queues nng-bridges mqtt-bridges outbound rights limits broker-engines'),
   },
   {
     title: 'Reference',
     pages: [
-      ...within('reference', 'config cli rest errors sys metrics message-json batch-format interop'),
+      ...within('reference', 'config cli rest metrics errors sys message-json batch-format'),
+      ...within('reference', 'nng-bridges mqtt-bridges outbound tables'),
+      ...within('reference', 'exceptions queue-details backlogs store-details limits'),
+      ...within('reference', 'logins rights change-details backup-details diagnostics'),
+      ...within('reference', 'platforms from-mosquitto from-nanomq from-nginx interop'),
       'benchmarks',
     ],
   },

@@ -2,7 +2,7 @@
 // Has no inline scripts or styles.
 
 export interface Place {
-  /** "guides/tls", "zh/index". */
+  /** "operation/tls", "zh/index". */
   readonly name: string;
   readonly chapter: string;
   readonly title: string;

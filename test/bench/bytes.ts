@@ -1,5 +1,5 @@
 // The processor time of CAN frames on their way from an NNG process to InfluxDB: decoded by the rule of
-// docs/guides/bytes.md, and by a worker in Python. The process that sends them does not count. Linux only.
+// docs/jobs/bytes.md, and by a worker in Python. The process that sends them does not count. Linux only.
 //   npx tsx test/bench/bytes.ts
 import { spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -22,7 +22,7 @@ const LOADS = [
 ] as const;
 
 const influx = await countPoints();
-const page = readFileSync(path.join(ROOT, 'docs/guides/bytes.md'), 'utf8');
+const page = readFileSync(path.join(ROOT, 'docs/jobs/bytes.md'), 'utf8');
 
 async function programs(folder: string, hasWorker: boolean): Promise<Server[]> {
   const rule = page.slice(page.indexOf('rules.engine {'), page.indexOf('# The sensor sends'));

@@ -6,7 +6,7 @@ import { tempFolder } from '../harness/folders.ts';
 
 export const ROOT = path.join(import.meta.dirname, '../..');
 /** The pages whose sessions CI runs, in first-steps.test.ts. */
-export const FIRST_PAGES = ['start/getting-started.md', 'guides/monitoring.md'];
+export const FIRST_PAGES = ['start/getting-started.md', 'operation/monitoring.md'];
 export const canIsolate = spawnSync('unshare', ['-rn', 'ip', 'link', 'set', 'lo', 'up']).status === 0;
 
 export function expectTour(page: string): void {

@@ -1,4 +1,4 @@
-// Holds the numbered exceptions of docs/concepts/promises.md against the excuses of the judges, which cite them as
+// Holds the numbered exceptions of docs/reference/exceptions.md against the excuses of the judges, which cite them as
 // "[exception N]".
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -11,7 +11,7 @@ const NOT_DRAWN = new Map([
   [16, 'Other engines'],
 ]);
 
-const page = readFileSync(join(ROOT, 'docs/concepts/promises.md'), 'utf8');
+const page = readFileSync(join(ROOT, 'docs/reference/exceptions.md'), 'utf8');
 const listed = numbersIn(page, /^(\d+)\. \*\*/gm);
 
 function numbersIn(text: string, pattern: RegExp): number[] {

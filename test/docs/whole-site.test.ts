@@ -1,4 +1,4 @@
-// Follows docs/guides/whole-site.md in a copy of its sample, and sends it the commands of central-broker.md.
+// Follows docs/jobs/whole-site.md in a copy of its sample, and sends it the commands of central-broker.md.
 import { spawnSync } from 'node:child_process';
 import { cpSync, readFileSync } from 'node:fs';
 import path from 'node:path';
@@ -9,7 +9,7 @@ import { testGateway } from '../harness/gateway.ts';
 import { PYTHON, SampleSite, sampleText } from '../harness/samples.ts';
 
 const ROOT = path.join(import.meta.dirname, '../..');
-const PAGE = path.join(ROOT, 'docs/guides/whole-site.md');
+const PAGE = path.join(ROOT, 'docs/jobs/whole-site.md');
 /** A network of its own frees the usual ports, and a process namespace leaves nothing behind after a failure. */
 const UNSHARE = ['-rnpf', '--mount-proc', '--kill-child'];
 const canIsolate = spawnSync('unshare', [...UNSHARE, 'ip', 'link', 'set', 'lo', 'up']).status === 0;
@@ -36,7 +36,7 @@ test.skipIf(PYTHON === undefined || !hasSqlite || !canIsolate)(
 
 test("with the keys of central-broker.md and the sample's acl, a command reaches its device and no other", async () => {
   const hub = await SampleSite.start('listeners.tcp.bind = "127.0.0.1:1883"');
-  const page = readFileSync(path.join(ROOT, 'docs/guides/central-broker.md'), 'utf8');
+  const page = readFileSync(path.join(ROOT, 'docs/jobs/central-broker.md'), 'utf8');
   const site = await testGateway(`listeners.tcp.bind = "127.0.0.1:0"
     auth { password { pump-7 = secret }, acl_file = "${ROOT}/etc/examples/site/acl" }
     bridges.mqtt.central { server = "mqtt-tcp://127.0.0.1:${hub.gateway.port}"

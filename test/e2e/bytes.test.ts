@@ -1,4 +1,4 @@
-// The file of docs/guides/bytes.md with a real InfluxDB, a pynng process and the uplinks of ChirpStack.
+// The file of docs/jobs/bytes.md with a real InfluxDB, a pynng process and the uplinks of ChirpStack.
 import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
@@ -24,7 +24,7 @@ with pynng.Push0(dial=sys.argv[1]) as socket:
 test.skipIf(!hasInflux || PYTHON === undefined)('frames and uplinks become points (needs influxd)', async () => {
   const [influx, folder] = [await TestInflux.start(), tempFolder()];
   onTestFinished(() => influx.stop());
-  const [{ file }] = blocksOf(readFileSync(path.join(import.meta.dirname, '../../docs/guides/bytes.md'), 'utf8'));
+  const [{ file }] = blocksOf(readFileSync(path.join(import.meta.dirname, '../../docs/jobs/bytes.md'), 'utf8'));
   const conf = String(file?.text)
     .replace(':1883', ':0')
     .replace('for = 1m', 'for = 100ms')

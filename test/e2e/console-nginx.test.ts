@@ -1,5 +1,5 @@
-// In a real browser, behind real nginx with the block of docs/guides/console.md. The browser uses plain HTTP and a name
-// that is not localhost, as in a plant's network, so it sends no Sec-Fetch-Site.
+// In a real browser, behind real nginx with the block of docs/features/console.md. The browser uses plain HTTP and a
+// name that is not localhost, as in a plant's network, so it sends no Sec-Fetch-Site.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -18,7 +18,7 @@ import { poll } from '../harness/wait.ts';
 
 const NGINX = programPath('nginx');
 const HOST = 'plant.test';
-const MANUAL = readFileSync(new URL('../../docs/guides/console.md', import.meta.url), 'utf8');
+const MANUAL = readFileSync(new URL('../../docs/features/console.md', import.meta.url), 'utf8');
 const BLOCK = /^```nginx\n(.*?)^```/ms.exec(MANUAL)?.[1] ?? '';
 
 interface Served extends TestGateway {

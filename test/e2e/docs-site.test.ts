@@ -24,14 +24,14 @@ const get = (target: string, headers: Record<string, string> = {}) =>
 
 describe('pages of the documentation', () => {
   test('have the policy of the console, a type and a tag', async () => {
-    const { status, headers } = await get('/docs/guides/tls.html');
+    const { status, headers } = await get('/docs/operation/tls.html');
     expect([status, headers['content-type'], headers['cache-control']]).toEqual([
       200,
       'text/html; charset=utf-8',
       'no-cache',
     ]);
     expect(headers['content-security-policy']).toBe((await get('/')).headers['content-security-policy']);
-    expect((await get('/docs/guides/tls.html', { 'if-none-match': String(headers.etag) })).status).toBe(304);
+    expect((await get('/docs/operation/tls.html', { 'if-none-match': String(headers.etag) })).status).toBe(304);
   });
 
   test('/docs leads to the folder, the folder shows its first page', async () => {
@@ -45,9 +45,9 @@ describe('pages of the documentation', () => {
     '/docs/../main.js',
     '/docs/%2e%2e/main.js',
     '/docs/..%2fmain.js',
-    '/docs/guides/tls.html.gz',
-    '/docs/guides/tls',
-    '/docs//guides/tls.html',
+    '/docs/operation/tls.html.gz',
+    '/docs/operation/tls',
+    '/docs//operation/tls.html',
     '/docs/zh',
     '/docs/nothing.html',
   ])('%s is not one of them', async (target) => {
@@ -113,10 +113,10 @@ describe.skipIf(missing !== null)(`in a browser${missing === null ? '' : ` (${mi
     await page.keyboard.type('nng_delimiter');
     await page.locator('#found a').first().waitFor();
     await page.getByRole('searchbox').fill('certificate authority');
-    const link = page.locator('#found a[href*="guides/tls.html"]').first();
+    const link = page.locator('#found a[href*="operation/tls.html"]').first();
     await link.waitFor();
     await link.click();
-    await page.waitForURL(/guides\/tls\.html/);
+    await page.waitForURL(/operation\/tls\.html/);
     await page.getByRole('heading', { level: 1 }).waitFor();
   });
 
@@ -137,12 +137,12 @@ describe.skipIf(missing !== null)(`in a browser${missing === null ? '' : ` (${mi
     await page.getByLabel('TOML').first().check();
     expect([await shown('hocon'), await shown('toml')]).toEqual([0, 2]);
     await picture(page, 'docs-toml');
-    await page.goto(new URL('../guides/tls.html', page.url()).href);
+    await page.goto(new URL('../operation/tls.html', page.url()).href);
     expect(await shown('hocon')).toBe(0);
   });
 
   test('pictures are shown', async () => {
-    const page = await openDocs('/docs/guides/console.html');
+    const page = await openDocs('/docs/features/console.html');
     await page.locator('main img').first().waitFor();
     const isShown = 'document.querySelector("main img").naturalWidth > 0';
     await expect.poll(() => page.evaluate(isShown)).toBe(true);

@@ -168,7 +168,7 @@ describe.skipIf(missing)('mosquitto_ctrl dynsec (needs mosquitto and its plugin)
     await other.stop();
   });
 
-  /** Input that mosquitto 2.0.11 accepts but ignores, or crashes on; docs/start/from-mosquitto.md has the table. */
+  /** Input that mosquitto 2.0.11 accepts but ignores, or crashes on; docs/reference/from-mosquitto.md has the table. */
   it.each<[string, Command | string, string | undefined, string | undefined]>([
     ['no JSON', 'x', 'Payload not valid JSON', 'Payload not valid JSON'],
     ['no commands', '{}', 'Invalid/missing commands', 'Invalid/missing commands'],

@@ -1,4 +1,4 @@
-// Runs the examples of docs/guides/embedding.md verbatim against the library.
+// Runs the examples of docs/features/embedding.md verbatim against the library.
 import { once } from 'node:events';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import net from 'node:net';
@@ -10,7 +10,7 @@ import { createGateway, type EmbeddedGateway, GatewayError } from '../../src/too
 import { dial } from '../../src/tools/library/nng/nng.ts';
 import { tempFolder } from '../harness/folders.ts';
 
-const page = readFileSync(new URL('../../docs/guides/embedding.md', import.meta.url), 'utf8');
+const page = readFileSync(new URL('../../docs/features/embedding.md', import.meta.url), 'utf8');
 const examples = [...page.matchAll(/```js\n([\s\S]*?)```/g)].map((match) => match[1]);
 
 /** Runs an example with the library under test and an MQTT client as its imports, and collects its output. */

@@ -1,4 +1,4 @@
-// The plant of docs/guides/meters.md, as `tidegate init meters` writes it: the built command across kill -9, with a
+// The plant of docs/jobs/meters.md, as `tidegate init meters` writes it: the built command across kill -9, with a
 // central broker and a real InfluxDB.
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
@@ -13,7 +13,7 @@ const SOON = { timeout: 30_000 };
 
 test('the guide shows the rules that init writes', () => {
   const { text } = DRAFTS.meters;
-  const page = readFileSync(path.join(import.meta.dirname, '../../docs/guides/meters.md'), 'utf8');
+  const page = readFileSync(path.join(import.meta.dirname, '../../docs/jobs/meters.md'), 'utf8');
   expect(page).toContain(text.slice(text.indexOf('# Every message'), text.indexOf('\nlog {')));
 });
 

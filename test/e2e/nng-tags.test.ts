@@ -45,7 +45,7 @@ describe.skipIf(peers.missing !== null)('tagged frames (needs gcc and libnng-dev
   afterEach(stop);
 
   test('the pair of the manual exchanges them both ways', async () => {
-    const page = readFileSync(new URL('../../docs/concepts/nng-bridges.md', import.meta.url), 'utf8');
+    const page = readFileSync(new URL('../../docs/reference/nng-bridges.md', import.meta.url), 'utf8');
     const example = /bridges\.nng\.pair\.plc \{[^`]*/.exec(page)?.[0] ?? '';
     await start(HEAD + example.replace('ipc:///tmp', `ipc://${folder}`));
     const peer = await dial('pair0', 'pair');

@@ -1,4 +1,4 @@
-// The recipes of docs/guides/ekuiper-neuron.md and etc/examples, verbatim except for their addresses: eKuiper's and
+// The recipes of docs/features/ekuiper-neuron.md and etc/examples, verbatim except for their addresses: eKuiper's and
 // Neuron's side is played by libnng.
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -12,7 +12,7 @@ import { type TestGateway, testGateway } from '../harness/gateway.ts';
 import { NngPeers } from '../harness/nng-peer.ts';
 
 const page = ['ekuiper-neuron', 'requests']
-  .map((name) => readFileSync(new URL(`../../docs/guides/${name}.md`, import.meta.url), 'utf8'))
+  .map((name) => readFileSync(new URL(`../../docs/features/${name}.md`, import.meta.url), 'utf8'))
   .join('\n');
 const block = (language: string, nth = 0): string =>
   [...page.matchAll(new RegExp(`\`\`\`${language}\\n([\\s\\S]*?)\`\`\``, 'g'))].map((found) => found[1])[nth] ?? '';

@@ -14,7 +14,7 @@ import { standbyChaos } from '../search/standby/standby-chaos.ts';
 import { SPOILABLE, SPOILS, spoilableFiles } from '../search/standby/standby-spoils.ts';
 import { checkOut, hasCommit } from '../upgrade/checkout.ts';
 
-const GUIDE = readFileSync(path.join(import.meta.dirname, '../../docs/guides/standby.md'), 'utf8');
+const GUIDE = readFileSync(path.join(import.meta.dirname, '../../docs/features/standby.md'), 'utf8');
 const ACCOUNTS = 'auth { allow_anonymous = true, dynamic_security { enable = true } }';
 const KEEPS = { clean: false, properties: { sessionExpiryInterval: 3600 } };
 let server: TestPostgres;

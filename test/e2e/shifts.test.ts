@@ -1,4 +1,4 @@
-// The line of docs/guides/shifts.md, as `tidegate init shifts` writes it, with a central broker and a real InfluxDB.
+// The line of docs/jobs/shifts.md, as `tidegate init shifts` writes it, with a central broker and a real InfluxDB.
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import { connectAsync } from 'mqtt';
@@ -12,7 +12,7 @@ const SOON = { timeout: 30_000 };
 
 test('the guide shows the rules that init writes', () => {
   const { text } = DRAFTS.shifts;
-  const page = readFileSync(path.join(import.meta.dirname, '../../docs/guides/shifts.md'), 'utf8');
+  const page = readFileSync(path.join(import.meta.dirname, '../../docs/jobs/shifts.md'), 'utf8');
   expect(page).toContain(text.slice(text.indexOf('# Every ten seconds'), text.indexOf('\nlog {')));
 });
 

@@ -1,5 +1,5 @@
 // Stand-ins for AWS IoT Core, Azure IoT Hub and Azure Event Grid on loopback, without TLS. They do what the vendors'
-// documents say about quotas and refusals (docs/guides/cloud.md), and prove nothing beyond those documents.
+// documents say about quotas and refusals (docs/features/cloud.md), and prove nothing beyond those documents.
 import { createHmac } from 'node:crypto';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { encodeAck } from '../../src/core/mqtt/codec/ack.ts';

@@ -463,7 +463,7 @@ test(row('The clock jumped', 'it was never set'), async () => {
 });
 
 test('every row, and every section without rows, has a test', () => {
-  const page = readFileSync(new URL('../../docs/guides/troubleshooting.md', import.meta.url), 'utf8');
+  const page = readFileSync(new URL('../../docs/operation/troubleshooting.md', import.meta.url), 'utf8');
   const symptoms = page
     .split('\n## ')
     .slice(1)

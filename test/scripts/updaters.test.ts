@@ -1,4 +1,4 @@
-// The advice of docs/guides/updaters.md. RAUC, the gateway and reboot are stand-ins that print how they were called.
+// The advice of docs/features/updaters.md. RAUC, the gateway and reboot are stand-ins that print how they were called.
 import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
@@ -23,7 +23,7 @@ test('the script for RAUC marks every boot, and judges only the first boot of a 
   const boot = (slot: string, isHealthy: boolean) => run(['boot'], { SLOT: slot, HEALTHY: String(isHealthy) });
   expect(boot('A', false)).toBe('mark-good');
   // The first update finds no handler, so the page has a step for it.
-  const step = /```sh\n(eval[^`]*)/.exec(readFileSync(`${ROOT}/docs/guides/updaters.md`, 'utf8'))?.[1] ?? '';
+  const step = /```sh\n(eval[^`]*)/.exec(readFileSync(`${ROOT}/docs/features/updaters.md`, 'utf8'))?.[1] ?? '';
   run(['-c', step.replace('/data', folder)], { SLOT: 'A' }, 'sh');
   expect([boot('B', false), boot('A', false)]).toEqual(['judged mark-bad reboot', 'mark-good']);
   run([], { RAUC_CURRENT_BOOTNAME: 'A' });
@@ -31,6 +31,6 @@ test('the script for RAUC marks every boot, and judges only the first boot of a 
 });
 
 test('the page names only state scripts that Mender runs', () => {
-  const names = readFileSync(`${ROOT}/docs/guides/updaters.md`, 'utf8').match(/ArtifactCommit\w*/g);
+  const names = readFileSync(`${ROOT}/docs/features/updaters.md`, 'utf8').match(/ArtifactCommit\w*/g);
   expect(names).toEqual([expect.stringMatching(/^ArtifactCommit_Enter_\d\d$/)]);
 });

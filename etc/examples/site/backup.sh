@@ -1,6 +1,6 @@
 #!/bin/sh
 # Adds the worker and the units to `tidegate backup`, so that install.sh and install-worker.sh can rebuild the site on a
-# new box: sh backup.sh NEW_FOLDER. The folder holds keys and passwords. See docs/guides/whole-site.md.
+# new box: sh backup.sh NEW_FOLDER. The folder holds keys and passwords. See docs/jobs/whole-site.md.
 set -eu
 umask 077
 

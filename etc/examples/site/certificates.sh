@@ -1,6 +1,6 @@
 #!/bin/sh
 # Makes and renews the certificates of a site, with OpenSSL 1.1 or newer, or LibreSSL. Keep the authority's key, ca.key,
-# off the gateways. See docs/guides/whole-site.md.
+# off the gateways. See docs/jobs/whole-site.md.
 set -eu
 
 usage='usage: sh certificates.sh HUB_HOST GATEWAY_HOST      an authority, hub.pem, site.pem and plant-7.pem

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Installs or replaces the service tidegate-worker, and leaves the gateway alone: sh install-worker.sh [--force] [FOLDER]
-# FOLDER, or else worker/, is copied whole. --force skips the trial. Run it as root. See docs/guides/whole-site.md.
+# FOLDER, or else worker/, is copied whole. --force skips the trial. Run it as root. See docs/jobs/whole-site.md.
 set -eu
 
 sample=$(dirname "$0")

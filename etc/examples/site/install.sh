@@ -1,6 +1,6 @@
 #!/bin/sh
 # Installs the gateway of the site in this folder, or rebuilds the one that was saved: sh install.sh [BACKUP]
-# It then stores readings, with or without a worker. Run it as root. See docs/guides/whole-site.md.
+# It then stores readings, with or without a worker. Run it as root. See docs/jobs/whole-site.md.
 set -eu
 umask 022
 PATH=$PATH:/usr/sbin

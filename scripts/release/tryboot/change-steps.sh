@@ -222,7 +222,7 @@ lack_package() {
 }
 check_state() { expect "the worker has its state again" "$(stat -c %U /var/lib/$worker/state) $(cat /var/lib/$worker/state)" "$worker real"; }
 
-# As docs/guides/databases.md would have it.
+# As docs/jobs/databases.md would have it.
 add_table() {
   printf '[tables.later]\npath = "data/later.db"\n' >>$etc/tidegate.toml
   tidegate ctl reload >/dev/null || failed "a reload with another table"

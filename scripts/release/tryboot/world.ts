@@ -32,7 +32,7 @@ export const read = (name: string): string => readFileSync(path.resolve(desk, na
 
 /** The first block of a guide that contains `text`. */
 export function blockOf(page: string, text: string): string {
-  const blocks = [...read(`${ROOT}/docs/guides/${page}`).matchAll(/^```\w+\n([\s\S]*?)^```$/gm)];
+  const blocks = [...read(`${ROOT}/docs/jobs/${page}`).matchAll(/^```\w+\n([\s\S]*?)^```$/gm)];
   const found = blocks.find(([, body]) => body.includes(text));
   if (found === undefined) throw new Error(`${page} has no block with ${text}`);
   return found[1];
@@ -131,7 +131,7 @@ export async function works(when: string, box: Box, device: MqttClient, centre: 
 /** Waits until the guide's command shows the site as the guide's row about this trouble says. */
 export async function centreHears(trouble: string): Promise<void> {
   const command = /(?<=^\$ ).*/m.exec(blockOf('whole-site.md', 'tidegate sites'))?.[0] ?? '';
-  const row = read(`${ROOT}/docs/guides/whole-site.md`).match(new RegExp(`^\\| .*${trouble}.*`, 'm'))?.[0] ?? '';
+  const row = read(`${ROOT}/docs/jobs/whole-site.md`).match(new RegExp(`^\\| .*${trouble}.*`, 'm'))?.[0] ?? '';
   const [state, problem] = row
     .split('|')
     .slice(2, 4)

@@ -1,7 +1,7 @@
 // Bridges carry messages between the broker and other software: NNG peers (nng/) and remote MQTT brokers (mqtt/). Each
 // bridge is a client of the broker. Begin with supervisor.ts, which starts, changes and stops them all, and then read
 // nng/bridge.ts or uplinks/bridge.ts. This file has the options that bridges take and the status that they report.
-// What users may rely on is in docs/concepts/nng-bridges.md and docs/concepts/mqtt-bridges.md.
+// What users may rely on is in docs/reference/nng-bridges.md and docs/reference/mqtt-bridges.md.
 
 import type { MqttBridgeOptions } from '../../features/uplinks/options.ts';
 import type * as keys from '../../gateway/config/config.ts';

@@ -1,6 +1,6 @@
 // Adds and strips the trace header that eKuiper and Neuron put before a payload. Converts its ids to and from W3C text
 // (the MQTT 5 User Property traceparent). Used by nng/outgoing.ts, nng/incoming.ts and MQTT bridges, and by `tidegate
-// nng`. Pure. Sources: docs/guides/ekuiper-neuron.md; W3C Trace Context, version 00.
+// nng`. Pure. Sources: docs/features/ekuiper-neuron.md; W3C Trace Context, version 00.
 //
 //   | 0A CE | trace id, 16 bytes | span id, 8 bytes |       00-<trace id, 32 hex>-<span id, 16 hex>-01
 import { randomBytes } from 'node:crypto';

@@ -1,5 +1,5 @@
 // What known remote brokers do with topics that MQTT allows, by the name of their preset. Pure. Sources: the quotas of
-// AWS IoT Core; nats-server 2.9.10 and RabbitMQ 3.10.8 as tried; see docs/guides/cloud.md.
+// AWS IoT Core; nats-server 2.9.10 and RabbitMQ 3.10.8 as tried; see docs/features/cloud.md.
 
 const AWS_TOPIC_BYTES = 256;
 const AWS_LEVELS = 8;

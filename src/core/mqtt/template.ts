@@ -1,7 +1,7 @@
 // Fills parts of a message into a topic template.
 // Placeholders: {1} {2} ... for a filter's wildcard matches, {topic}, {suffix}, {time}, {job_id}, and {json:a.b} for a
 // payload field. Unknown placeholders are left unchanged. A field never expands to several levels or a wildcard.
-// Source: docs/concepts/nng-bridges.md, docs/guides/ekuiper-neuron.md.
+// Source: docs/reference/nng-bridges.md, docs/features/ekuiper-neuron.md.
 import { jsonAt } from '../base/text/json.ts';
 import { captures } from './topic.ts';
 

@@ -1,5 +1,5 @@
 // What gives way when a queue is full: the new message, the oldest, or its publisher's time. room.ts says whether it
-// is full, from the figures that are gathered here. Source: docs/concepts/queues.md.
+// is full, from the figures that are gathered here. Source: docs/delivery/queues.md.
 import { Fifo } from '../base/collections/fifo.ts';
 import type { Hold } from '../mqtt/message.ts';
 import type { QueueStore } from '../store/store.ts';

@@ -42,7 +42,7 @@
 //     A target may also ask that the messages of one key stay in order meanwhile (retry/places.ts).
 //
 // FailureHints in delivery.ts has the cases in which a sender knows better, and a message needs no witness or no
-// strike. Source: docs/concepts/queues.md.
+// strike. Source: docs/reference/queue-details.md.
 import type { Clock } from '../base/clock.ts';
 import { TokenBucket } from '../base/flow/token-bucket.ts';
 import { WakeUp } from '../base/wake-up.ts';

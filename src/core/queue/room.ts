@@ -18,7 +18,7 @@
 //   memory     a quarter of the memory budget                       until waiting messages take a quarter of it
 //
 // So a receiver that is gone or hangs takes a bounded part of the store.
-// Source: the table in docs/concepts/queues.md, which test/core/queue/room.test.ts runs.
+// Source: the table in docs/reference/queue-details.md, which test/core/queue/room.test.ts runs.
 import type { QueueStore } from '../store/store.ts';
 import type { AbsentRoom, QueueLimits } from './queue.ts';
 

@@ -1,7 +1,7 @@
 // The commands of mosquitto's dynamic security. This is the JSON of $CONTROL/dynamic-security/v1, `mosquitto_ctrl
 // dynsec` and the REST API. Each command gets its own response, in mosquitto's wording; a refused command changes
 // nothing. Passwords arrive already hashed. Sources: the plugin's documentation; mosquitto 2.0.11 on the wire.
-// docs/start/from-mosquitto.md lists the differences.
+// docs/reference/from-mosquitto.md lists the differences.
 import {
   type AccountRole,
   type Book,

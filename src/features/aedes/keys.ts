@@ -51,7 +51,7 @@ export function checkEngine(root: CheckedRoot, persists: boolean, sink: Sink): v
       broker,
       'redis',
       'acknowledged means kept by this Redis (appendfsync always), for kept sessions; ' +
-        'bridges and clean sessions may miss messages while Redis is unreachable: docs/concepts/broker-engines.md',
+        'bridges and clean sessions may miss messages while Redis is unreachable: docs/features/broker-engines.md',
     );
   const cannot = (block: object, key: string, what: string): void =>
     sink.refuse(block, key, `engine = aedes ${what}; engine = native can`);

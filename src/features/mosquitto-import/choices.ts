@@ -1,5 +1,6 @@
 // Intentional differences between mosquitto and this gateway, regardless of configuration. Written at the top of an
-// imported file and of docs/start/from-mosquitto.md. Data; called by config/converting.ts and scripts/docs/moving.ts.
+// imported file and of docs/reference/from-mosquitto.md. Data; called by config/converting.ts and
+// scripts/docs/moving.ts.
 
 export const MOSQUITTO_CHOICES: readonly string[] = [
   'With persistence, QoS 1 and 2 messages are on disk before they are acknowledged; mosquitto saves every 30 minutes.',

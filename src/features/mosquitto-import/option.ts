@@ -1,6 +1,6 @@
 // A row of the mosquitto.conf option tables: scope, value type and how it is converted. The tables (general.ts,
 // listener.ts, bridge.ts) are the single list of all options; read.ts follows them and scripts/docs/moving.ts generates
-// docs/start/from-mosquitto.md from them.
+// docs/reference/from-mosquitto.md from them.
 
 /** What a setting applies to. Security settings cover all listeners unless per_listener_settings is on. */
 export type OptionScope = 'global' | 'listener' | 'security' | 'bridge' | 'plugin' | 'structure';

@@ -1,7 +1,7 @@
 // The MQTT proxy, which reads a client's CONNECT and then passes the connection to another server or to the local
 // broker. Begin with relay.ts, which follows one client from start to end. proxies.ts starts, changes and stops the
 // proxies. They get their transports from gateway/, and open no file but the access log.
-// Sources: docs/guides/proxy.md, which says what users may rely on; NGINX's stream modules for balancing.
+// Sources: docs/features/proxy.md, which says what users may rely on; NGINX's stream modules for balancing.
 import type { Clock } from '../../core/base/clock.ts';
 import type { Log } from '../../core/base/log/log.ts';
 import type { Metrics } from '../../core/base/metrics.ts';

@@ -7,7 +7,7 @@
 //      '------------ refused (closed, or CONNACK with a reason) ------------> over
 //
 // Must not log, keep or show a password. Sources: MQTT 5.0 sections 3.1, 3.2, 4.13; NGINX stream phases
-// (docs/guides/proxy.md).
+// (docs/features/proxy.md).
 import type { Timer } from '../../core/base/clock.ts';
 import type { ProtocolError } from '../../core/base/errors.ts';
 import { ConnectError, encodeConnack, encodeRefusal } from '../../core/mqtt/codec/connect.ts';

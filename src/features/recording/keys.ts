@@ -40,5 +40,5 @@ export const RECORD = block(
       when: RECORDS,
     }),
   },
-  { unknown: 'error', text: 'Recording of messages for later queries, export and replay: docs/guides/recording.md.' },
+  { unknown: 'error', text: 'Recording of messages for later queries, export and replay: docs/features/recording.md.' },
 );

@@ -3,7 +3,7 @@
 // types (JSON has only one), a string form of `now`, round(), millis(), json(), keyBy(), flatten(), and the
 // functions of bytes.ts. Limits: expression length and size; nested comprehensions by the message's largest list;
 // regular expressions run in linear time.
-// Source: the cel-spec language definition; docs/guides/rules.md.
+// Source: the cel-spec language definition; docs/features/rules.md.
 import { Environment, type ParseResult } from '@marcbachmann/cel-js';
 import { MOST_VALUES, writeJson } from '../../core/base/text/json.ts';
 import { StepBudget } from '../../core/base/text/linear-pattern.ts';

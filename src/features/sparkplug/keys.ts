@@ -59,5 +59,5 @@ export const SPARKPLUG = block(
       when: ALWAYS,
     }),
   },
-  { unknown: 'error', text: 'Sparkplug B: docs/guides/sparkplug.md.', when: is('enable', true) },
+  { unknown: 'error', text: 'Sparkplug B: docs/features/sparkplug.md.', when: is('enable', true) },
 );

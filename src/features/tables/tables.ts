@@ -2,7 +2,7 @@
 // configured. Each has a queue, "table:<name>", and each row a job id, by which the table refuses a repeat.
 // Begin with table.ts, and follow a row through sender.ts and writer.ts to database.ts. InfluxDB has a writer of its
 // own, influx.ts.
-// Source: docs/guides/databases.md.
+// Source: docs/reference/tables.md.
 import { existsSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
 import { within } from '../../core/base/clock.ts';

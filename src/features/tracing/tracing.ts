@@ -1,7 +1,7 @@
 // Sends traces of messages, and metrics, to an OpenTelemetry collector. Begin with sampler.ts, which makes the spans,
 // and exporter.ts, which sends them. It never blocks the broker: spans that do not fit into its queue are dropped and
 // counted. Topics and client ids are exported, but payloads are not.
-// Sources: OTLP 1.x over HTTP with JSON; OpenTelemetry's messaging conventions; docs/guides/tracing.md.
+// Sources: OTLP 1.x over HTTP with JSON; OpenTelemetry's messaging conventions; docs/features/tracing.md.
 import type { Service } from '../../core/base/service.ts';
 import type { Sent } from '../../core/broker/delivery/delivery.ts';
 import type { RouteTracer } from '../../core/broker/router/router.ts';

@@ -1,5 +1,5 @@
 // A bridge to a remote MQTT broker: stays connected and relays messages both ways by rule. Source:
-// docs/concepts/mqtt-bridges.md; MQTT 5.0 and 3.1.1 chapter 4.
+// docs/reference/mqtt-bridges.md; MQTT 5.0 and 3.1.1 chapter 4.
 //
 //   starting -> connected <-> retrying    no answer, or the connection was lost; retried forever
 //                         <-> error       refused by CONNACK, untrusted, or protocol violation: also retried

@@ -1,5 +1,5 @@
 // Options and dependencies of an MQTT bridge. The configuration's MqttBridgeConfig is compatible. Types only. Source:
-// docs/concepts/mqtt-bridges.md, which states the guarantees to users.
+// docs/reference/mqtt-bridges.md, which states the guarantees to users.
 
 import type { BlockPool } from '../../core/base/bytes/writer.ts';
 import type { Clock } from '../../core/base/clock.ts';

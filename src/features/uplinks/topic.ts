@@ -1,6 +1,6 @@
 // Topic mapping for MQTT bridges, from a rule's filter, target, prefix and suffix. Pure; results are cached.
 // The result is a valid Topic Name or null, never a wildcard.
-// Source: docs/concepts/mqtt-bridges.md; NanoMQ's remote_topic, local_topic, prefix and suffix.
+// Source: docs/reference/mqtt-bridges.md; NanoMQ's remote_topic, local_topic, prefix and suffix.
 
 import { BoundedCache } from '../../core/base/collections/bounded.ts';
 import { jsonOf } from '../../core/bridge/trace.ts';

@@ -1,6 +1,6 @@
 // Turns the configured events into request bodies and appends them to the queue "webhook", from which sender.ts posts
 // them. Loaded only when a webhook is configured.
-// Source: NanoMQ's webhook block; docs/guides/webhooks.md.
+// Source: NanoMQ's webhook block; docs/features/webhooks.md.
 
 import type { Clock } from '../../core/base/clock.ts';
 import { type Log, limitLog } from '../../core/base/log/log.ts';

@@ -1,7 +1,7 @@
 // The one rule for a stall: something waits for a part, and nothing has moved for half a minute, or for the part's own
 // timeout if that is longer. It only reads counters (samples.ts), so it costs a message nothing, and it sees a part
 // that does not know that it is stuck. It reports, and changes nothing. It also names a worker that moves, but stays
-// that far behind. The table in docs/guides/monitoring.md says what it must report.
+// that far behind. The table in docs/reference/diagnostics.md says what it must report.
 import type { Timer } from '../../core/base/clock.ts';
 import { PHRASES } from '../../core/base/text/phrases.ts';
 import type { BridgeStatus } from '../../core/bridge/bridge.ts';

@@ -1,7 +1,7 @@
 // The packages that other Node.js programs import. Begin here: this file exports `tidegate`, a whole gateway inside
 // such a program. nng/ is `tidegate/nng`, which has only NNG sockets, and aedes/ serves programs that were written for
 // aedes.
-// These exports are public, so they may only grow. The examples of docs/guides/embedding.md run as tests.
+// These exports are public, so they may only grow. The examples of docs/features/embedding.md run as tests.
 
 import { isIP } from 'node:net';
 import type { Duplex } from 'node:stream';
@@ -50,7 +50,7 @@ export type GatewaySource =
   | { readonly tree: Readonly<Record<string, unknown>> };
 
 export interface GatewayOptions {
-  /** Authentication, authorization and event hooks; see docs/guides/embedding.md. */
+  /** Authentication, authorization and event hooks; see docs/features/embedding.md. */
   readonly hooks?: GatewayHooks;
   /** Custom SP transports: they supply the streams for `program://name` URLs in NNG bridges. */
   readonly transports?: ProgramTransports;

@@ -1,4 +1,4 @@
-// The rule of docs/concepts/queues.md for sizing a store, against the size of real files.
+// The rule of docs/delivery/queues.md for sizing a store, against the size of real files.
 import { statSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { createGateway } from '../../../src/tools/library/library.ts';

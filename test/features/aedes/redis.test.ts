@@ -111,7 +111,7 @@ describe.skipIf(missing !== null)(`gateways that share a broker${missing === nul
 
   test('a client that connects elsewhere is closed on its previous gateway', async () => {
     const first = await a.client('s', KEEP);
-    // If the notices of two connections cross, aedes closes both (docs/concepts/broker-engines.md).
+    // If the notices of two connections cross, aedes closes both (docs/features/broker-engines.md).
     await until(() => [...b.broker.clients()].some(({ connected }) => connected));
     const second = await b.client('s', KEEP);
     expect(await first.untilClosed()).toEqual([]);

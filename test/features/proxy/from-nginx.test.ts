@@ -1,10 +1,10 @@
-// docs/start/from-nginx.md: each of its examples is a configuration that loads without a problem or a warning, and it
-// names every directive.
+// docs/reference/from-nginx.md: each of its examples is a configuration that loads without a problem or a warning, and
+// it names every directive.
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { load } from '../../harness/config-files.ts';
 
-const page = readFileSync(new URL('../../../docs/start/from-nginx.md', import.meta.url), 'utf8');
+const page = readFileSync(new URL('../../../docs/reference/from-nginx.md', import.meta.url), 'utf8');
 const examples = [...page.matchAll(/^## ([^\n]+)$|^```hocon\n(.*?)^```$/gms)].reduce<[string, string][]>(
   (found, [, heading, text]) => {
     if (heading !== undefined) found.push([heading, '']);

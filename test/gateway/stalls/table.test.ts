@@ -1,4 +1,4 @@
-// The table of "degraded" in docs/guides/monitoring.md, over every kind of NNG bridge, and what a silent peer costs.
+// The table of "degraded" in docs/operation/monitoring.md, over every kind of NNG bridge, and what a silent peer costs.
 // The peers' machines are simulated. stalls.test.ts has the first row, and test/search/places has real lines.
 import { describe, expect, test } from 'vitest';
 import { PHRASES } from '../../../src/core/base/text/phrases.ts';

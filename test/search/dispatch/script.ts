@@ -17,7 +17,7 @@ const STATUSES = [302, 400, 401, 403, 404, 408, 413, 422, 429, 500, 502, 503];
 const OPERATIONS = ['kill', 'kill', 'store', 'store', 'disable', 'disable', 'purge', 'retry', 'move'];
 /** With these the receiver asks for a later attempt, so the message stays in the queue. */
 const BUSY = [0x97, 429, 503];
-/** An event that draws one of these answers holds up its client for this long (docs/guides/webhooks.md). */
+/** An event that draws one of these answers holds up its client for this long (docs/features/webhooks.md). */
 const HELD = { codes: [429, 502, 503, 504], ms: 600_000 };
 const LIMITS: readonly WorldSettings['queue'][] = [
   ...[{}, {}, {}, {}],

@@ -1,6 +1,6 @@
 // Keeps the delivery ledger while a script runs. It shares no state and no excuse with the model in broker/: it owes a
 // message only where the trace leaves no doubt, and then accepts nothing but a delivery, a waiting copy or an allowed
-// drop. Source: docs/concepts/promises.md.
+// drop. Source: docs/delivery/promises.md.
 import type { IConnectPacket, IPublishPacket, Packet } from 'mqtt-packet';
 import { type Debt, DeliveryLedger } from '../../harness/delivery-ledger.ts';
 import { isShared, isWelcome, matches, may } from './broker/rights.ts';

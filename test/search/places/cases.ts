@@ -49,7 +49,7 @@ export interface PlaceCase extends Omit<Cell, 'event'> {
   readonly keepsAnswers?: true;
 }
 
-/** As in the table of docs/guides/monitoring.md. */
+/** As in the table of docs/operation/monitoring.md. */
 export type PlaceReport = 'silent' | 'warning' | 'stalled' | 'degraded';
 
 export type Broken = 'loss' | 'order' | 'repeats' | 'last value' | 'progress' | 'answers' | 'report';

@@ -20,7 +20,7 @@ export const PROTOCOLS = { pub: 'sub0', push: 'pull0', pair: 'pair0', work: 'rep
 /** The promise of progress. */
 const PROGRESS_MS = 60_000;
 const STALL_MS = 36_000;
-/** From how long an outage has lasted the gateway may report it, as docs/guides/monitoring.md says. */
+/** From how long an outage has lasted the gateway may report it, as docs/operation/monitoring.md says. */
 const REPORTED_MS: Readonly<Record<string, number>> = { silent: 15_000, stalled: 30_000, degraded: 30_000 };
 /**
  * TCP retransmits after 51 s, and next after 102 s. So a machine that is away for longer than 51 s stays unheard for

@@ -1,4 +1,4 @@
-// Plays the line of docs/guides/shifts.md with the rules that `init shifts` writes, and compares each shift's figures
+// Plays the line of docs/jobs/shifts.md with the rules that `init shifts` writes, and compares each shift's figures
 // with the exact ones. The process must be in the zone Europe/Berlin.
 import { DRAFTS } from '../../../src/tools/cli/init/drafts.ts';
 import { Plant, upTo } from '../../harness/plant.ts';

@@ -1,6 +1,6 @@
 // Relays MQTT requests to a local process (type req). A message with a Response Topic becomes a request to an SP peer
 // (req0); the reply goes to the Response Topic with the Correlation Data. Used by bridge.ts. On timeout the requester
-// gets an error. Source: MQTT 5.0 section 4.10 (request / response), docs/guides/requests.md.
+// gets an error. Source: MQTT 5.0 section 4.10 (request / response), docs/features/requests.md.
 
 import type { DropSource } from '../../base/drops.ts';
 import { textBytes } from '../../base/flow/ledger.ts';

@@ -1,5 +1,5 @@
 // Builds a frame's head and payload from a message under one `forwards` rule. Does not allocate for unchanged payloads.
-// Source: docs/concepts/nng-bridges.md, docs/guides/ekuiper-neuron.md.
+// Source: docs/reference/nng-bridges.md, docs/features/ekuiper-neuron.md.
 //
 //   frame = [topic part + delimiter, or tag] + [trace header] + payload
 

@@ -1,5 +1,5 @@
 // NNG bridge rule semantics: from message to frame, and from frame to topic and payload. Pure; knows no sockets or
-// broker. Sources: docs/concepts/nng-bridges.md; fully covered by the truth tables in test/vectors/sp-forward.json and
+// broker. Sources: docs/reference/nng-bridges.md; fully covered by the truth tables in test/vectors/sp-forward.json and
 // sp-extract.json.
 //
 //   frame = topic part + delimiter + payload, or tag + payload, or the payload alone

@@ -6,7 +6,7 @@
 //   backlog     acknowledged at once, and dropped if too much waits
 //   dropped     there is no peer, and the bridge keeps nothing for one
 //
-// Only `transient` and a spool with `block` make a publisher wait: see the table in docs/concepts/promises.md.
+// Only `transient` and a spool with `block` make a publisher wait: see the table in docs/reference/exceptions.md.
 import type { Qos } from '../../mqtt/packet.ts';
 import type { BridgeOptions, ForwardOptions, SendingBridgeOptions } from '../bridge.ts';
 

@@ -1,6 +1,6 @@
 // The durable Journal: turns changes into events and elides those undone before writing. Its writer is SQLite's thread
 // or PostgreSQL's. Never blocks or throws after load(): a change that cannot be written fails its hold
-// (unstored(0x97)), stays in memory and is retried (commit.ts). Architecture: docs/concepts/store.md.
+// (unstored(0x97)), stays in memory and is retried (commit.ts). Architecture: docs/delivery/store.md.
 import { NAMED_QUEUE, TABLE_SESSION } from '../../mqtt/client-id.ts';
 import type { Hold, Message } from '../../mqtt/message.ts';
 import { type BlockPage, PageDecoder } from '../format/block.ts';

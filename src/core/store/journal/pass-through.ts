@@ -1,4 +1,4 @@
-// Pass-through: what becomes of acknowledgements while the store cannot write. See docs/concepts/store.md.
+// Pass-through: what becomes of acknowledgements while the store cannot write. See docs/reference/store-details.md.
 //  1. A queue whose receiver is connected goes on taking messages (queue/), and they stay in the open log.
 //  2. A publisher's hold waits on its message as always, so elision releases it once every receiver is done.
 //  3. The hold fails when the receiver leaves, or has got no nearer to the message for PATIENCE_MS. The message stays,

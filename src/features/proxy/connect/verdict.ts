@@ -1,7 +1,7 @@
 // Decides on a CONNECT: refuse it, or forward it to an upstream, rewritten if configured. Runs once per client.
 // Cheapest checks first: the packet itself, allow and deny lists, limits, route, rewriting, filter. Counts accepted
 // clients. Must not show a password. Source: MQTT 5.0 sections 3.1 and 3.2.2.2 (reason codes), 3.1.1 the same;
-// docs/guides/proxy.md.
+// docs/features/proxy.md.
 import { ProtocolError } from '../../../core/base/errors.ts';
 import { TextTooLong } from '../../../core/base/text/linear-pattern.ts';
 import { newFrame } from '../../../core/mqtt/codec/codec.ts';

@@ -1,5 +1,5 @@
 // Topic permissions and topic prefix for clients of a proxy with `inspect`. Topics here are as the client writes them,
-// without the prefix. Source: MQTT 5.0 sections 4.7, 4.8.2 (docs/guides/proxy.md states the guarantees).
+// without the prefix. Source: MQTT 5.0 sections 4.7, 4.8.2 (docs/features/proxy.md states the guarantees).
 import type { Will } from '../../../core/mqtt/packet.ts';
 import { levels, matches } from '../../../core/mqtt/topic.ts';
 import { covers, intersect } from '../../../core/mqtt/topic-sets.ts';

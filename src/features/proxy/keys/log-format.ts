@@ -1,5 +1,5 @@
 // The line format of a proxy's access log: text, json, a template, or a list of JSON keys. Data for schema.ts in this
-// folder. Lines are produced in proxy/, which supplies every field of LOG_FIELDS. Source: docs/guides/proxy.md.
+// folder. Lines are produced in proxy/, which supplies every field of LOG_FIELDS. Source: docs/features/proxy.md.
 
 import { cutText } from '../../../core/base/text/cut.ts';
 import type { Key } from '../../../gateway/config/schema/key.ts';

@@ -1,6 +1,6 @@
 // Conditions of a proxy's routes, allow and deny, in block or text form. Compiles their patterns. Data for schema.ts.
 // Messages must not echo a value: it may be a person's name. Sources: NGINX's map (~ and ~* before patterns),
-// docs/guides/proxy.md (the text form).
+// docs/features/proxy.md (the text form).
 import { type AddressTest, networkTest } from '../../../core/base/net/networks.ts';
 import { PHRASES } from '../../../core/base/text/phrases.ts';
 import { TLS_VARIABLES, type TlsVariable } from '../../../core/credentials/tls-variables.ts';

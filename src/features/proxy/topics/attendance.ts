@@ -1,6 +1,6 @@
 // Reacts when a server of a split session connects, reconnects, refuses the client or is lost. Depending on
 // `topic_routing.lost`, the client is disconnected, or that server's topics are refused or queued. Sources: MQTT 5.0
-// sections 3.2.2.1.1 (Session Present), 4.1, 4.13; docs/guides/proxy.md.
+// sections 3.2.2.1.1 (Session Present), 4.1, 4.13; docs/features/proxy.md.
 import type { ConnackPacket, Qos } from '../../../core/mqtt/packet.ts';
 import { PUBLISH } from '../../../core/mqtt/packet-type.ts';
 import {

@@ -1,6 +1,6 @@
 // Routes a client's PUBLISH packets to the server that owns the topic, and tracks their acks. The client's packet
 // identifiers are forwarded unchanged, so each server sees a subset of them. Sources: MQTT 5.0 sections 3.3, 3.3.2.3.4
-// (Topic Alias), 4.3; docs/guides/proxy.md for what is refused.
+// (Topic Alias), 4.3; docs/features/proxy.md for what is refused.
 import { ProtocolError } from '../../../core/base/errors.ts';
 import { encodeAck } from '../../../core/mqtt/codec/ack.ts';
 import type { Frame } from '../../../core/mqtt/codec/codec.ts';

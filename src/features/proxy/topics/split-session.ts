@@ -6,7 +6,7 @@
 //
 //   connecting --CONNACK from all initial servers (opening.ts)--> open --> over
 //
-// Sources: MQTT 5.0 sections 3.1, 3.2, 3.14, 4.8, 4.13; docs/guides/proxy.md states the guarantees.
+// Sources: MQTT 5.0 sections 3.1, 3.2, 3.14, 4.8, 4.13; docs/features/proxy.md states the guarantees.
 
 import { ProtocolError } from '../../../core/base/errors.ts';
 import { boundedKey } from '../../../core/base/text/brief.ts';

@@ -1,6 +1,6 @@
 // Maps a topic to its upstream, and a Topic Filter to all upstreams it may match. Applies the `topics` rules for the
 // clients routed to one upstream. Pure except for a bounded cache. Topics are compared bytewise: strings here are
-// latin1, taken from packets without decoding. Source: MQTT 5.0 section 4.7; docs/guides/proxy.md states the
+// latin1, taken from packets without decoding. Source: MQTT 5.0 section 4.7; docs/features/proxy.md states the
 // guarantees.
 import { ByteCache, type ByteKeyed, MAX_KEY_BYTES } from '../../../core/base/bytes/byte-cache.ts';
 import { levels, matches, sharedFilter } from '../../../core/mqtt/topic.ts';

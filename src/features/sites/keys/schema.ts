@@ -59,7 +59,7 @@ export const SITE = optional(
   },
   {
     unknown: 'error',
-    text: 'Report to a central broker and take signed requests from it: docs/guides/sites.md. Off without this block.',
+    text: 'Report to a central broker and take its signed requests: docs/features/sites.md. Off without this block.',
   },
 );
 
@@ -76,7 +76,7 @@ export const SITES = block(
   },
   {
     unknown: 'warn',
-    text: 'The reports that other gateways send to this one: docs/guides/sites.md.',
+    text: 'The reports that other gateways send to this one: docs/features/sites.md.',
     when: is('enable', true),
   },
 );
@@ -103,5 +103,8 @@ export const REMOTE_CHANGES = block(
       when: ALWAYS,
     }),
   },
-  { unknown: 'error', text: 'Limits on changes over REST and over the uplink of a site: docs/guides/changes.md.' },
+  {
+    unknown: 'error',
+    text: 'Limits on changes over REST and over the uplink of a site: docs/reference/change-details.md.',
+  },
 );

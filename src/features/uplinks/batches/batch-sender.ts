@@ -1,5 +1,5 @@
 // The sender of a bridge with `batch`: gathers what the dispatcher hands it, publishes each batch as
-// one message at QoS 1, and reports the outcome for all its messages. Source: docs/guides/metered-lines.md.
+// one message at QoS 1, and reports the outcome for all its messages. Source: docs/features/metered-lines.md.
 //
 //   open -> sealed (it is compressed, and its QoS 2 messages are committed) -> sent -> answered
 //

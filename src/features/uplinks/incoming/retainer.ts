@@ -1,4 +1,4 @@
-// Keeps the local copies of a remote's retained values. Source: docs/concepts/mqtt-bridges.md, "Retained values".
+// Keeps the local copies of a remote's retained values. Source: docs/reference/mqtt-bridges.md, "Retained values".
 //
 // A message that comes with RETAIN is retained. Before MQTT 5, a remote may strip that flag from a live message, and
 // nothing tells whether it had one. So on a topic that has had a value, a message without the flag

@@ -1,5 +1,5 @@
 // Remote to local: subscribes at the remote broker by the `subscription` rules and publishes its messages locally.
-// Publishes as a local client, so permissions and limits apply. Source: docs/concepts/mqtt-bridges.md.
+// Publishes as a local client, so permissions and limits apply. Source: docs/reference/mqtt-bridges.md.
 
 import type { Log } from '../../../core/base/log/log.ts';
 import type { Cell, Metrics } from '../../../core/base/metrics.ts';

@@ -1,5 +1,5 @@
 // The one memory of a bridge by remote topic. It tells what a message with RETAIN is. When in doubt, it is new.
-// Sources: docs/concepts/mqtt-bridges.md, "Retained values"; MQTT 5.0 sections 3.3.1.3 and 3.8.4.
+// Sources: docs/reference/mqtt-bridges.md, "Retained values"; MQTT 5.0 sections 3.3.1.3 and 3.8.4.
 //
 //   new       A live message, or one that waited in the session.
 //   old       It may be a value that the remote has had for an unknown time.

@@ -1,5 +1,5 @@
 // How a bridge finds the CONNECT that a server accepts. It is a pure state machine, which line.ts runs: step() takes a
-// state and an event, and the new state says what the next CONNECT looks like. Source: docs/concepts/mqtt-bridges.md,
+// state and an event, and the new state says what the next CONNECT looks like. Source: docs/reference/mqtt-bridges.md,
 // "The MQTT version".
 //
 // Unless the user has written otherwise, a bridge asks for MQTT 5 (or else the bridge bit) and for a kept session. Some

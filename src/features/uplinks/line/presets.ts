@@ -1,6 +1,6 @@
 // What the presets of MQTT bridges do beyond their defaults (config/schema/preset.ts): the topics that a service takes,
 // its quirks, and the credentials of Azure IoT Hub. Pure. Sources: the vendors' documents; see
-// docs/guides/cloud.md.
+// docs/features/cloud.md.
 import { createHmac } from 'node:crypto';
 import { parseBrokerUrl } from '../../../core/base/net/broker-url.ts';
 import { topicObjection } from '../../../core/mqtt/service-topics.ts';

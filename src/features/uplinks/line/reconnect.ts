@@ -1,5 +1,5 @@
 // The retry policy for connections: which server to dial, and when.
-// Source: docs/concepts/mqtt-bridges.md.
+// Source: docs/reference/mqtt-bridges.md.
 //
 // After an outage the delay grows to backoff_max. A server that locks the bridge out (lockout.ts) has a longer delay of
 // its own, since each attempt costs a handshake. That delay holds up no other server, and new TLS files end it.

@@ -1,5 +1,5 @@
 // Keeps messages from circling between brokers where they carry no marks (trail.ts). Source:
-// docs/concepts/mqtt-bridges.md, "Loops".
+// docs/reference/mqtt-bridges.md, "Loops".
 //
 //   EchoFilter   before 5.0, without the bridge bit: recognizes what the remote sends straight back
 //   LoopGuard    before 5.0: holds a message that repeats for a trial, and pauses the rule if it proves to be a loop

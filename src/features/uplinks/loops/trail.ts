@@ -1,4 +1,4 @@
-// The marks that end loops through several bridges. Source: docs/concepts/mqtt-bridges.md, "Loops".
+// The marks that end loops through several bridges. Source: docs/reference/mqtt-bridges.md, "Loops".
 //
 // The User Property tidegate-via lists the marks of the bridges crossed, separated by commas. A mark is the id of a
 // bridge and a hash of the topic that the bridge gave the message.

@@ -1,5 +1,5 @@
 // Local to remote: subscribes locally by the `forwards` rules, queues their messages, and shapes each when it is sent.
-// incoming/subscriptions.ts is the other direction. Source: docs/concepts/mqtt-bridges.md.
+// incoming/subscriptions.ts is the other direction. Source: docs/reference/mqtt-bridges.md.
 //
 // The queue holds a message as it was published. Topic, QoS and RETAIN are worked out when it is sent, so new settings
 // apply to the queue. Each entry also carries its rule as a label, in case that rule is gone by then.

@@ -1,5 +1,5 @@
 // The gateway's retained values on their way to the remote. A rule with `stored` sends them on each connect. Source:
-// docs/concepts/mqtt-bridges.md, "Retained values".
+// docs/reference/mqtt-bridges.md, "Retained values".
 //
 // If the bridge also reads the tree to which a rule sends, both sides may have changed a value, and the newer must win:
 //  - The rule waits until the remote's values are fetched. They replace the older ones here, which are then not sent.

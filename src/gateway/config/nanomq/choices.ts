@@ -1,5 +1,5 @@
 // Intentional differences between NanoMQ and this gateway, regardless of configuration. Written at the top of old files
-// converted by `tidegate convert` and of docs/start/from-nanomq.md. Data; called by config/converting.ts and
+// converted by `tidegate convert` and of docs/reference/from-nanomq.md. Data; called by config/converting.ts and
 // scripts/docs/moving.ts.
 
 export const NANOMQ_CHOICES: readonly string[] = [

@@ -1,6 +1,6 @@
 // Presets of bridges: alternative defaults for known peers. Explicit settings take precedence. A preset is merged into
 // the block before it is read, so that checks, `check --print` and REST see the effective values.
-// Sources: docs/guides/ekuiper-neuron.md (eKuiper, Neuron, NanoMQ's nngproxy); the documents of the remote brokers.
+// Sources: docs/features/ekuiper-neuron.md (eKuiper, Neuron, NanoMQ's nngproxy); the documents of the remote brokers.
 import { isCompeting } from '../../../core/mqtt/competing.ts';
 import { type BlockNode, isNull, type Member, type Node, textNode } from '../text/node.ts';
 import { parseSize } from '../values.ts';

@@ -35,7 +35,7 @@ const PLUGINS = list(
     single: true,
     restart: true,
     text:
-      'Modules whose hooks decide on clients and messages: docs/guides/embedding.md. ' +
+      'Modules whose hooks decide on clients and messages: docs/features/embedding.md. ' +
       'Loaded only if they and their folders belong to root or the user of the gateway and others cannot change them.',
     example: ['./my-plugin.mjs'],
     when: ALWAYS,

@@ -29,7 +29,7 @@ const HEAD = `# All keys with descriptions and defaults: docs/reference/config.m
 
 const CONSOLE = `
 # The console and the REST API: http://127.0.0.1:8081. Without users, it is as open as MQTT, and local only.
-# Make the first user with "tidegate ctl user set admin --role admin --keep"; see docs/guides/rest-api.md, "Users".
+# Make the first user with "tidegate ctl user set admin --role admin --keep"; see docs/features/rest-api.md, "Users".
 http_server { ip_addr = "127.0.0.1", port = 8081 }
 `;
 
@@ -44,7 +44,7 @@ persistence {
 
 const ON_THE_NETWORK = `listeners.tcp {
   bind = "0.0.0.0:1883"
-  # Passwords cross the network in clear. If strangers can listen in, use listeners.ssl instead: docs/guides/tls.md.
+  # Passwords cross the network in clear. If strangers can listen in, use listeners.ssl instead: docs/operation/tls.md.
   trusted_network = true
 }`;
 const TLS_STEP = 'in FILE: port 1883 takes passwords in clear, so use listeners.ssl unless you trust the network';
@@ -72,7 +72,7 @@ bridges.nng.sub.in {
 log { level = info }
 `;
 
-const DATABASE = `# MQTT for devices, and each of their readings as one row of a database. See docs/guides/databases.md.
+const DATABASE = `# MQTT for devices, and each of their readings as one row of a database. See docs/jobs/databases.md.
 ${HEAD}
 listeners.tcp { bind = "127.0.0.1:1883" }
 ${STORE}${CONSOLE}
@@ -97,7 +97,7 @@ log { level = info }
 `;
 
 const METERS = `# The meters of a plant: raw readings and newest values stay here, and the minutes go to a
-# central broker and InfluxDB. See docs/guides/meters.md.
+# central broker and InfluxDB. See docs/jobs/meters.md.
 ${HEAD}
 listeners.tcp { bind = "127.0.0.1:1883" }
 ${STORE}${CONSOLE}
@@ -178,7 +178,7 @@ log { level = info }
 `;
 
 const SHIFTS = `# Machines that publish only changes: the figures of each shift go to a central broker and InfluxDB,
-# and an alarm fires when one runs hot. Shifts are in this machine's time zone. See docs/guides/shifts.md.
+# and an alarm fires when one runs hot. Shifts are in this machine's time zone. See docs/jobs/shifts.md.
 ${HEAD}
 listeners.tcp { bind = "127.0.0.1:1883" }
 ${STORE}${CONSOLE}
@@ -244,8 +244,8 @@ ${HEAD}
 listeners.tcp { bind = "127.0.0.1:1883" }
 ${STORE}${CONSOLE}
 # Workers dial this address with a rep0 socket. A message stays in the queue until one of them has replied.
-# Workers in C, Python and Node.js: etc/examples/worker. See docs/guides/analytics.md.
-# With a database and an uplink: docs/guides/whole-site.md.
+# Workers in C, Python and Node.js: etc/examples/worker. See docs/jobs/analytics.md.
+# With a database and an uplink: docs/jobs/whole-site.md.
 bridges.nng.req.worker {
   enable  = true
   req_url = "ipc:///tmp/tidegate-work.ipc"
@@ -288,7 +288,7 @@ ${HEAD}
 listeners.tcp { bind = "127.0.0.1:1883" }
 ${STORE}${CONSOLE}
 # Detectors dial this address with a rep0 socket, and reply to every request. A reply that is not empty is published.
-# A detector in Python, with simulated cameras: etc/examples/camera. See docs/guides/analytics.md.
+# A detector in Python, with simulated cameras: etc/examples/camera. See docs/jobs/cameras.md.
 bridges.nng.req.detector {
   enable  = true
   req_url = "ipc:///tmp/tidegate-camera.ipc"
@@ -367,7 +367,7 @@ log { level = info }
 `;
 
 const HUB = `# A central broker for many gateways: it loses none of their messages, and confines each to its own topics.
-# See docs/guides/central-broker.md.
+# See docs/jobs/central-broker.md.
 ${HEAD}
 # The gateways. Each has a certificate from your CA, whose common name becomes its user name and its client id.
 listeners.ssl.gateways {
@@ -396,7 +396,7 @@ auth {
   acl.rules = [
     # The program that takes the data of all gateways and sends them commands.
     { permit = allow, username = "backend", topics = ["plants/#"] }
-    # \`tidegate sites\` and \`tidegate ctl --site\`: docs/guides/sites.md.
+    # \`tidegate sites\` and \`tidegate ctl --site\`: docs/features/sites.md.
     { permit = allow, username = "desk", topics = ["tidegate/sites/#"] }
     # Each gateway has only the topics under its own name.
     { permit = allow, topics = ["plants/\${username}/#", "tidegate/sites/\${username}/#"] }
@@ -529,7 +529,7 @@ ${CERTIFICATE}${RULES}`,
 
 function uplink(preset: keyof typeof UPLINKS): StarterConfig {
   const { name, server, keys, todo } = UPLINKS[preset];
-  const text = `# An edge gateway: forwards to ${name} and queues while the link is down. See docs/guides/cloud.md.
+  const text = `# An edge gateway: forwards to ${name} and queues while the link is down. See docs/features/cloud.md.
 ${HEAD}
 listeners.tcp { bind = "127.0.0.1:1883" }
 ${STORE}${CONSOLE}
@@ -549,7 +549,7 @@ log { level = info }
   };
 }
 
-const STANDBY = `# One of two gateways that stand by for each other; both get this file. See docs/guides/standby.md.
+const STANDBY = `# One of two gateways that stand by for each other; both get this file. See docs/features/standby.md.
 ${HEAD}
 # Open on the owner only.
 ${ON_THE_NETWORK}
@@ -576,29 +576,29 @@ export const DRAFTS: Readonly<Record<DraftKind, StarterConfig>> = {
   database: {
     about: 'each reading as a row in SQLite, PostgreSQL or MySQL',
     text: DATABASE,
-    next: [...CHECKED, 'publish a reading, and query it: docs/guides/databases.md'],
+    next: [...CHECKED, 'publish a reading, and query it: docs/jobs/databases.md'],
   },
   meters: {
     about: 'readings kept here, and their minutes sent to a central broker and InfluxDB',
     text: METERS,
     server: 'tls+mqtt-tcp://broker.example.org:8883',
-    next: ['in FILE: server, clientid, the url of InfluxDB, topics and fields: docs/guides/meters.md', ...CHECKED],
+    next: ['in FILE: server, clientid, the url of InfluxDB, topics and fields: docs/jobs/meters.md', ...CHECKED],
   },
   shifts: {
     about: 'machines that publish changes: the figures of each shift, and an alarm',
     text: SHIFTS,
     server: 'tls+mqtt-tcp://broker.example.org:8883',
-    next: ['in FILE: server, clientid, the url of InfluxDB, topics and shifts: docs/guides/shifts.md', ...CHECKED],
+    next: ['in FILE: server, clientid, the url of InfluxDB, topics and shifts: docs/jobs/shifts.md', ...CHECKED],
   },
   worker: {
     about: 'MQTT with workers of your own, which lose no message',
     text: WORKER,
-    next: [...CHECKED, 'start one or more workers: docs/guides/analytics.md'],
+    next: [...CHECKED, 'start one or more workers: docs/jobs/analytics.md'],
   },
   camera: {
     about: 'a model that gets the newest picture of each camera, and every alarm',
     text: CAMERA,
-    next: [...CHECKED, 'start one or more detectors: docs/guides/analytics.md'],
+    next: [...CHECKED, 'start one or more detectors: docs/jobs/cameras.md'],
   },
   ekuiper: { about: 'MQTT with eKuiper on the same machine', text: EKUIPER, next: CHECKED },
   central: {
@@ -611,7 +611,7 @@ export const DRAFTS: Readonly<Record<DraftKind, StarterConfig>> = {
     about: 'the central broker for many gateways',
     text: HUB,
     next: [
-      'make ca.pem, hub.pem and hub.key: docs/guides/whole-site.md',
+      'make ca.pem, hub.pem and hub.key: docs/jobs/whole-site.md',
       'tidegate passwd -c passwd backend',
       'tidegate passwd passwd desk',
       ...CHECKED,

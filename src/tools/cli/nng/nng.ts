@@ -1,6 +1,6 @@
 // `tidegate nng pub`, `sub`, `push`, `pull`, `pair` and `bus`: command-line SP peers. For scripts and for inspecting a
 // bridge; `req`, `rep`, `survey` and `respond` are in request.ts. Needs no configuration or broker: station.ts wraps
-// the socket, options.ts parses the options. Source: docs/concepts/nng-bridges.md (command line), nngcat(1) for
+// the socket, options.ts parses the options. Source: docs/reference/nng-bridges.md (command line), nngcat(1) for
 // conventions.
 
 import type { Readable } from 'node:stream';

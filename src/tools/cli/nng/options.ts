@@ -1,5 +1,5 @@
 // The options of the `tidegate nng` commands. Invalid combinations throw CLI-USAGE. Pure. Source:
-// docs/concepts/nng-bridges.md (command line).
+// docs/reference/nng-bridges.md (command line).
 
 import type { Command } from 'commander';
 import { errorText } from '../../../core/base/errors.ts';

@@ -4,7 +4,7 @@ import type { Options } from 'minisearch';
 
 export interface Section {
   readonly id: number;
-  /** Relative to the folder of the site: "guides/tls.html#renew". */
+  /** Relative to the folder of the site: "operation/tls.html#renew". */
   readonly url: string;
   readonly page: string;
   readonly heading: string;

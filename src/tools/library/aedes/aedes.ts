@@ -1,6 +1,6 @@
 // An aedes-compatible API on top of an in-process gateway. Import `Aedes` from 'tidegate/aedes' instead of 'aedes'.
-// Features that differ or are unsupported fail with an explanatory error; docs/guides/embedding.md lists them. Sources:
-// the documentation of aedes 1.x (Aedes.md, Client.md).
+// Features that differ or are unsupported fail with an explanatory error; docs/features/embedding.md lists them.
+// Sources: the documentation of aedes 1.x (Aedes.md, Client.md).
 import { randomUUID } from 'node:crypto';
 import { EventEmitter } from 'node:events';
 import type { Duplex } from 'node:stream';

@@ -1,5 +1,5 @@
 // The entry point `tidegate/nng`: NNG sockets for Node.js programs, on the gateway's own driver and without its broker.
-// These exports are its entire public API, documented in docs/guides/typescript.md.
+// These exports are its entire public API, documented in docs/features/typescript.md.
 import { PromiseSocket } from './socket.ts';
 import type { NngOptions, NngPattern, NngSocket } from './types.ts';
 

@@ -39,7 +39,7 @@ test.skipIf(certificates === null).each(TAKES)('$name (needs openssl)', async ({
 });
 
 test('every key that the manual calls carried has a scene, or a reason why not', () => {
-  const page = readFileSync(path.join(import.meta.dirname, '../../../../docs/start/from-nanomq.md'), 'utf8');
+  const page = readFileSync(path.join(import.meta.dirname, '../../../../docs/reference/from-nanomq.md'), 'utf8');
   const carried = (page.match(/^\| `\S+` \| carried |^These keys are carried: .*/gm) ?? []).flatMap((line) =>
     [...line.matchAll(/`(\S+)`/g)].map(([, key]) => key),
   );

@@ -1,6 +1,6 @@
 // How the model handles the packets of a connected client, and which answers it then owes. Sources: MQTT 5.0, 3.3 to
-// 3.13 and 4.3; docs/concepts/store.md; docs/concepts/limits.md;
-// docs/guides/message-path.md.
+// 3.13 and 4.3; docs/delivery/store.md; docs/reference/limits.md;
+// docs/operation/message-path.md.
 import type { IPublishPacket, ISubscription, Packet } from 'mqtt-packet';
 import { isShared, matches, may } from './rights.ts';
 import { copyFor, exceedsRetained, excuse, matching, mayWait, messageOf, retain, route } from './routing.ts';

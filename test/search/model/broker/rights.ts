@@ -1,4 +1,4 @@
-// Topic matching (MQTT 5.0, 4.7) and who may do what (docs/concepts/rights.md), for the model.
+// Topic matching (MQTT 5.0, 4.7) and who may do what (docs/reference/rights.md), for the model.
 import { rulesOf } from '../subject.ts';
 import type { Identity, Model } from './state.ts';
 

@@ -1,5 +1,5 @@
 // Sessions and wills in the model: CONNECT, the end of a connection, expiry, and what a restart keeps.
-// Sources: MQTT 5.0, 3.1 and 3.14; docs/concepts/store.md; "Session owner" in docs/concepts/rights.md.
+// Sources: MQTT 5.0, 3.1 and 3.14; docs/delivery/store.md; "Session owner" in docs/reference/rights.md.
 import type { IConnectPacket, IDisconnectPacket } from 'mqtt-packet';
 import { PASSWORD } from '../script.ts';
 import { account, isWelcome, may } from './rights.ts';

@@ -195,7 +195,7 @@ test('a number that is played over REST keeps its text', async () => {
 });
 
 test('the recipe for the seconds around an alarm uploads every picture, also over a line that is down', async () => {
-  const page = readFileSync(new URL('../../../../docs/guides/recording.md', import.meta.url), 'utf8');
+  const page = readFileSync(new URL('../../../../docs/features/recording.md', import.meta.url), 'utf8');
   const [, conf, command] = /## The seconds around.*?```hocon\n(.*?)```.*?tidegate ctl ([^\n]*)/s.exec(page) ?? [];
   const port = await freePort();
   const here = conf.replace('hub.example.com:1883', `127.0.0.1:${port}`).replace('"data/', `"${folder}/`);

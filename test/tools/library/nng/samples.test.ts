@@ -116,7 +116,7 @@ test('beside `make start`, one sample prints all frames, and one raises alarms f
 
 test.for([
   ['README.md', 'alarm.mts'],
-  ['docs/guides/typescript.md', 'print.mts'],
+  ['docs/features/typescript.md', 'print.mts'],
 ])('%s quotes %s', ([page, sample]) => {
   expect(sampleText(`../../${page}`)).toContain(sampleText(sample));
 });

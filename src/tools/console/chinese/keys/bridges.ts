@@ -281,6 +281,6 @@ export const BRIDGE_KEYS: Readonly<Record<string, string>> = {
     '规则读取的 JSON 消息内容最多可含的值的个数，超出则计为错误。用于限制单条消息的处理时间。',
   'At most one message per topic in this time; the last one is kept and sent at its end. 0 = off.':
     '此时间内每个主题最多一条消息；保留最后一条并在结束时发送。0 = 关闭。',
-  'Modules whose hooks decide on clients and messages: docs/guides/embedding.md. Loaded only if they and their folders belong to root or the user of the gateway and others cannot change them.':
-    '其钩子对客户端和消息作出决定的模块：docs/guides/embedding.md。仅当模块及其文件夹属于 root 或网关用户且他人无法修改时才加载。',
+  'Modules whose hooks decide on clients and messages: docs/features/embedding.md. Loaded only if they and their folders belong to root or the user of the gateway and others cannot change them.':
+    '其钩子对客户端和消息作出决定的模块：docs/features/embedding.md。仅当模块及其文件夹属于 root 或网关用户且他人无法修改时才加载。',
 };
