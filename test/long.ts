@@ -24,6 +24,7 @@ export const HEAVY: readonly string[] = [
   'test/search/{chains/order,known/seeds,limits/idle-peers,limits/ledger,model/flows/flows,simulate/short}.test.ts',
   'test/core/store/{convert,damage,sqlite}.test.ts',
   'test/upgrade/data.test.ts',
+  'test/upgrade/held-values.test.ts',
   'test/upgrade/meters.test.ts',
 ];
 

@@ -7,14 +7,26 @@ import { TestPostgres } from '../harness/postgres.ts';
 import { startRedis } from '../harness/redis.ts';
 import { recordBacklog } from './backlog.ts';
 import { checkOut } from './checkout.ts';
+import { recordHeldValues } from './held-values.ts';
 import { recordMeters } from './meters.ts';
 import { dump, leaveInRedis, openRedis, redisConf } from './redis.ts';
 import { dataOf, vector } from './scene.ts';
-import { KINDS, openServices, RELEASES, type Recorded, Site, WITH_BACKLOG, WITH_METERS } from './stored.ts';
+import {
+  KINDS,
+  openServices,
+  RELEASES,
+  type Recorded,
+  Site,
+  WITH_BACKLOG,
+  WITH_HELD_VALUES,
+  WITH_METERS,
+} from './stored.ts';
 
 const index = (RELEASES as readonly string[]).indexOf(process.argv[2]);
 if (index < 0) throw new Error(`name one of ${RELEASES.join(', ')}`);
 const release = RELEASES[index];
+const write = (name: string, stored: unknown): void =>
+  writeFileSync(vector(`${name}-${release}`), gzipSync(JSON.stringify(stored), { level: 9 }));
 const [program, services] = [await checkOut(release), await openServices()];
 try {
   const recorded: Recorded = {};
@@ -30,16 +42,16 @@ try {
       await site.remove();
     }
   }
-  writeFileSync(vector(`stored-${release}`), gzipSync(JSON.stringify(recorded), { level: 9 }));
+  write('stored', recorded);
 
   if (WITH_BACKLOG.includes(release)) {
     const database = await TestPostgres.start();
     const backlog = await recordBacklog(program, database).finally(() => database.stop());
-    writeFileSync(vector(`backlog-${release}`), gzipSync(JSON.stringify(backlog), { level: 9 }));
+    write('backlog', backlog);
   }
 
-  if (WITH_METERS.includes(release))
-    writeFileSync(vector(`meters-${release}`), gzipSync(JSON.stringify(await recordMeters(program)), { level: 9 }));
+  if (WITH_METERS.includes(release)) write('meters', await recordMeters(program));
+  if (WITH_HELD_VALUES.includes(release)) write('held-values', await recordHeldValues(program));
 
   const server = await startRedis();
   const [gateway, redis] = [new KillGateway(program, redisConf(server.url)), openRedis(server.url)];
@@ -47,7 +59,7 @@ try {
     await gateway.start();
     await leaveInRedis(gateway);
     await gateway.stop();
-    writeFileSync(vector(`redis-${release}`), gzipSync(JSON.stringify(await dump(redis)), { level: 9 }));
+    write('redis', await dump(redis));
   } finally {
     redis.disconnect();
     await gateway.remove();

@@ -31,11 +31,14 @@ export const RELEASES = [
   '2c9e9135',
   '08758f1a',
   'ade1d079',
+  'c3a1efee',
 ] as const;
 /** Those that have priorities, dead letters, acknowledged work and PostgreSQL (backlog.ts). */
 export const WITH_BACKLOG = RELEASES.slice(2);
 /** Those that have windows, keyed rows and InfluxDB (meters.ts). */
 export const WITH_METERS = RELEASES.slice(RELEASES.indexOf('ade1d079'));
+/** Those that have `every`, `for` and remembered field types (held-values.ts). */
+export const WITH_HELD_VALUES = RELEASES.slice(RELEASES.indexOf('c3a1efee'));
 
 /** The files of a data folder, one character for each byte, by the name of its kind. */
 export type Recorded = Record<string, Record<string, string>>;
