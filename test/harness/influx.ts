@@ -18,8 +18,8 @@ abstract class LineServer {
   protected readonly folder = tempFolder();
   private child: ChildProcess | null = null;
 
-  protected constructor(port: number) {
-    this.origin = `http://127.0.0.1:${port}`;
+  protected constructor(port: number, host = '127.0.0.1') {
+    this.origin = `http://${host}:${port}`;
   }
 
   protected abstract get command(): readonly string[];
@@ -55,9 +55,9 @@ interface InfluxAnswer {
 
 /** It has the database plant, to which the user writer may write with the password s3cret. */
 export class TestInflux extends LineServer {
-  static async start(): Promise<TestInflux> {
-    const port = await freePort();
-    const server = new TestInflux(port);
+  static async start(at?: { readonly host: string; readonly port: number }): Promise<TestInflux> {
+    const { host, port } = at ?? { host: '127.0.0.1', port: await freePort() };
+    const server = new TestInflux(port, host);
     const conf = `reporting-enabled = false
       bind-address = "127.0.0.1:${await freePort()}"
       [meta]
@@ -68,7 +68,7 @@ export class TestInflux extends LineServer {
       [monitor]
       store-enabled = false
       [http]
-      bind-address = "127.0.0.1:${port}"
+      bind-address = "${host}:${port}"
       auth-enabled = true
       log-enabled = false\n`;
     writeFileSync(`${server.folder}/influx.conf`, conf);

@@ -2,13 +2,13 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { hasInflux, TestInflux } from '../harness/influx.ts';
 import { gatewayProgram, KillGateway } from '../harness/kill-gateway.ts';
-import { lineConf, watch } from './held-values.ts';
+import { INFLUX_AT, lineConf, watch } from './held-values.ts';
 import { restoreData } from './scene.ts';
 import { WITH_HELD_VALUES } from './stored.ts';
 
 describe.skipIf(!hasInflux)('the production line (needs influxd)', () => {
   it.each(WITH_HELD_VALUES)('of %s keeps its values, its alarm and the type of its field', async (release) => {
-    const [program, influx] = [await gatewayProgram(), await TestInflux.start()];
+    const [program, influx] = [await gatewayProgram(), await TestInflux.start(INFLUX_AT)];
     const gateway = new KillGateway(program, lineConf(influx.url));
     onTestFinished(async () => {
       await gateway.remove();

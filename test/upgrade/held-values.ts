@@ -6,6 +6,9 @@ import { KillGateway, type Program } from '../harness/kill-gateway.ts';
 import { until } from '../harness/wait.ts';
 import { dataOf } from './scene.ts';
 
+/** The types of fields are remembered for one address. No other test listens on this host. */
+export const INFLUX_AT = { host: '127.0.0.86', port: 8087 };
+
 export function lineConf(influxUrl: string): string {
   return `
 listeners.tcp { bind = "127.0.0.1:0" }
@@ -29,7 +32,7 @@ export async function watch({ port }: KillGateway): Promise<[MqttClient, Record<
 
 /** The files of the data folder. */
 export async function recordHeldValues(program: Program): Promise<Record<string, string>> {
-  const influx = await TestInflux.start();
+  const influx = await TestInflux.start(INFLUX_AT);
   const gateway = new KillGateway(program, lineConf(influx.url));
   try {
     await gateway.start();
