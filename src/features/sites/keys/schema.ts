@@ -59,7 +59,9 @@ export const SITE = optional(
   },
   {
     unknown: 'error',
-    text: 'Report to a central broker and take its signed requests: docs/features/sites.md. Off without this block.',
+    text:
+      'Report to a central broker and take signed requests from it: docs/features/sites.md. ' +
+      'Off without this block.',
   },
 );
 
