@@ -55,16 +55,14 @@ function table(title: string, fits: (option: Option) => boolean): string {
 
 const INTRO = `# From mosquitto
 
-\`tidegate convert /etc/mosquitto/mosquitto.conf -o tidegate.conf\` converts a mosquitto.conf and the folders it includes. Password files
-and ACL files are used as they are. The command keeps the meaning of every line, or prints the line with its file and number and says what is
-different; the written file begins with the same list. Anything that would weaken security is refused: the exit code is 3 and nothing is
-written. \`--accept-weaker\` leaves such lines out instead. For a file that mosquitto itself rejects, it reports the line and exits with code 78.
+[Moving in](../start/moving-in.md#from-mosquitto) has the steps. This page says what becomes of each option and of the database.
+
+\`tidegate convert\` refuses anything that would weaken security: the exit code is 3 and nothing is written. \`--accept-weaker\` leaves such lines out
+instead. For a file that mosquitto itself rejects, it reports the line and exits with code 78.
 The output has passed every check of \`tidegate check\`.
 
 Where mosquitto 2.0 and 2.1 differ, the import does what 2.0.11 does and says so, except where 2.1 is the safer one. Options before the
 first \`listener\` open port 1883 on every address, as there. The order of \`include_dir\` is that of 2.0.11, without regard to case.
-Import [the database](#the-database) separately, with both brokers stopped: \`tidegate store import -c tidegate.conf STORE /var/lib/mosquitto/mosquitto.db\`.
-STORE is the \`persistence.path\` of the converted file.
 
 \`tidegate check\` and \`tidegate start\` recognise a mosquitto.conf and name the command.`;
 
@@ -131,8 +129,9 @@ export function fromMosquitto(): string {
 
 const NANOMQ_INTRO = `# From NanoMQ
 
-A nanomq.conf starts unchanged: \`tidegate start -c nanomq.conf\`. Keys have NanoMQ's names, units and meaning; where a value means something
-else here, \`tidegate check\` says so. Keys of features that are not
+[Moving in](../start/moving-in.md#from-nanomq) has the steps. This page says how a nanomq.conf is read.
+
+Keys of features that are not
 supported cause a warning with their line number; keys that are not needed share one warning. Empty strings such as \`response_topic = ""\` mean "not given",
 \`retain = 2\` keeps the flag. The first HOCON form (0.14: \`mqtt.session\`, \`bridges.mqtt.nodes\`, \`authorization\`) is read as well. The
 older \`key=value\` form is recognised: \`tidegate convert nanomq.conf -o tidegate.conf\` converts it line by line.

@@ -67,7 +67,7 @@ it('every optional dependency belongs to a feature, and the manual names it', ()
   const manifest = JSON.parse(readFileSync(path.join(folder, 'package.json'), 'utf8'));
   const listed = new Set(Object.values(OPTIONAL_FEATURES).flatMap(({ packages }) => packages));
   expect(listed).toEqual(new Set(Object.keys(manifest.optionalDependencies)));
-  const page = readFileSync(path.join(ROOT, 'docs/start/service.md'), 'utf8');
+  const page = readFileSync(path.join(ROOT, 'docs/reference/platforms.md'), 'utf8');
   for (const name of listed) expect(page).toContain(`\`${name}\``);
 });
 
