@@ -162,7 +162,9 @@ describe('the guide to analytics processes', () => {
   const samples = readdirSync(path.join(ROOT, 'etc/examples'), { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile())
     .map((entry) => readFileSync(path.join(entry.parentPath, entry.name), 'utf8'));
-  const quotes = inLanguage('hocon', 'python', 'c', 'js').filter(({ where }) => where.includes('/analytics.md:'));
+  const quotes = inLanguage('hocon', 'python', 'c', 'js').filter(({ where }) =>
+    /\/(?:analytics|patterns|cameras)\.md:/.test(where),
+  );
   it('quotes the samples, which are run', () => {
     expect(quotes.length).toBeGreaterThanOrEqual(8);
     expect(quotes.filter(({ text }) => !samples.some((sample) => sample.includes(text)))).toEqual([]);

@@ -9,10 +9,10 @@ export const ROOT = path.join(import.meta.dirname, '../..');
 export const FIRST_PAGES = ['start/getting-started.md', 'operation/monitoring.md'];
 export const canIsolate = spawnSync('unshare', ['-rn', 'ip', 'link', 'set', 'lo', 'up']).status === 0;
 
-export function expectTour(page: string): void {
+export function expectTour(page: string, searchPath = process.env.PATH): void {
   const script = 'ip link set lo up && exec node --import tsx test/docs/tour.ts "$0" "$1"';
   const words = ['-rn', 'sh', '-c', script, path.join(tempFolder({ 'page.md': page }), 'page.md'), tempFolder()];
-  const env = { ...process.env, TIDEGATE_RUN: tempFolder() };
+  const env = { ...process.env, TIDEGATE_RUN: tempFolder(), PATH: searchPath };
   const { stdout, stderr, status } = spawnSync('unshare', words, {
     cwd: ROOT,
     env,

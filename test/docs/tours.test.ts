@@ -7,20 +7,30 @@ import { type AddressInfo, createServer, type Socket } from 'node:net';
 import path from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { tempFolder } from '../harness/folders.ts';
+import { PYTHON } from '../harness/samples.ts';
 import { canIsolate, expectTour, FIRST_PAGES, ROOT } from './isolated-tour.ts';
 import { blocksOf, matches } from './tour.ts';
+
+const read = (name: string): string => readFileSync(path.join(ROOT, 'docs', name), 'utf8');
+const runsPython = (name: string): boolean => read(name).includes('$ python3 ');
 
 /** A page with a session sets up its own gateway from a named file. The Chinese pages have the same code. */
 const pages = readdirSync(path.join(ROOT, 'docs'), { recursive: true, encoding: 'utf8' })
   .filter((name) => name.endsWith('.md') && !name.startsWith('zh/') && !FIRST_PAGES.includes(name))
-  .filter((name) => blocksOf(readFileSync(path.join(ROOT, 'docs', name), 'utf8')).some(({ file }) => file !== null));
+  .filter((name) => blocksOf(read(name)).some(({ file }) => file !== null));
 
 describe.skipIf(!canIsolate)(
   `guides${canIsolate ? '' : ' (no network of its own: unshare -rn is not allowed)'}`,
   () => {
-    it.each(pages)('%s produces the output it shows', (name) => {
-      expectTour(readFileSync(path.join(ROOT, 'docs', name), 'utf8'));
+    it.each(pages.filter((name) => !runsPython(name)))('%s produces the output it shows', (name) => {
+      expectTour(read(name));
     });
+    it.skipIf(PYTHON === undefined).each(pages.filter(runsPython))(
+      '%s produces the output it shows (needs pynng)',
+      (name) => {
+        expectTour(read(name), `${ROOT}/.python/bin:${process.env.PATH}`);
+      },
+    );
   },
 );
 
