@@ -124,7 +124,7 @@ const ROWS: Record<string, (it: Rig) => [string, string]> = {
 };
 
 test('each row of the table in the manual holds', () => {
-  const manual = readFileSync(new URL('../../../docs/delivery/queues.md', import.meta.url), 'utf8');
+  const manual = readFileSync(new URL('../../../docs/reference/queue-details.md', import.meta.url), 'utf8');
   const lines = /^\| the queue of .*\n.*\n((?:\|.*\n)+)/m.exec(manual)?.[1].trim().split('\n') ?? [];
   const stated = lines.map((line) => line.slice(2, -2).split(' | ')).map(([name, , mb, then]) => [name, mb, then]);
   const found = Object.entries(ROWS).map(([name, run]) => [name, ...run(rig(name.endsWith('memory') ? 0 : 1024 * MB))]);
