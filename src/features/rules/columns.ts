@@ -10,6 +10,7 @@ import type { FillingRule, RuleOptions } from './rules.ts';
 
 /** Phases, channels and axes become fields. A longer list, such as a waveform, stays whole. */
 const MAX_LIST_FIELDS = 16;
+const NUMBER_TYPES: readonly string[] = ['double', 'int', 'uint'];
 
 /** Leaves out the rules without a table, and those that are invalid. */
 export function fillingRules(rules: readonly RuleOptions[]): FillingRule[] {
@@ -23,6 +24,7 @@ export function fillingRules(rules: readonly RuleOptions[]): FillingRule[] {
       name,
       source: expression.source,
       isText: givesText(options, expression),
+      isNumber: NUMBER_TYPES.includes(expression.type),
       readsTopic: expression.names.has('topic'),
     }));
     const sumsTopics = options.windowMs > 0 && hasTopics;

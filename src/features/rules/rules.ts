@@ -30,6 +30,8 @@ export interface FillingRule {
     /** Its expression. */
     readonly source: string;
     readonly isText: boolean;
+    /** Whether its expression can give nothing but a number. */
+    readonly isNumber: boolean;
     readonly readsTopic: boolean;
   }[];
   /** It has windows of several topics, whose results have the same times. */

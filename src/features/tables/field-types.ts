@@ -2,16 +2,15 @@
 // the types again in each shard. So the first value decides here, until the field's expression changes or the server
 // names another type. A value that does not fit goes into a field beside it.
 //
-// A field whose only text so far is one word, such as "error", may be meant for numbers. So a number *tries* it in
-// every batch: the server may have begun a new shard, lost the measurement, or have no types at all. If the server
-// takes the batch, the field is a float from then on. That hides its earlier values from queries, so no number tries
-// a field that has got a boolean or a second text.
+// In a new shard the server takes any type, and queries then hide the field's earlier values. So no value of a device
+// may change a type. Only the rules can: if they give a column nothing but numbers, as double() does, a number *tries*
+// its field in every batch. Once the server takes the batch, the field is a float.
 //
 //   table  FIELDS_TABLE and the name of the table
 //   key    the name of the field
-//   value  a JSON list: its type, its column, the digest of what has filled that column, and KnownField.texts
+//   value  a JSON list: its type, its column, and the digest of what has filled that column
 import { createHash } from 'node:crypto';
-import { isMissing, SPREAD } from '../../core/base/row.ts';
+import { SPREAD } from '../../core/base/row.ts';
 import { parseJson } from '../../core/base/text/json.ts';
 import type { StateTables } from '../../core/broker/broker.ts';
 import type { FillingRule } from '../rules/rules.ts';
@@ -20,8 +19,6 @@ import { escapeName } from './line-protocol.ts';
 export const FIELDS_TABLE = 'table-fields:';
 /** Version 1 names one conflict in each answer, and a hundred lasting ones must not cost a hundred requests. */
 const MAX_FAILED_TRIALS = 4;
-/** Texts are told apart by their beginnings, which keeps the stored ones short. */
-const TEXT_CHARACTERS = 64;
 
 /** The types that InfluxDB knows. */
 const TYPES = ['float', 'integer', 'unsigned', 'boolean', 'string'] as const;
@@ -41,12 +38,10 @@ export interface KnownField {
   readonly column: string;
   /** The text before its value in a line. */
   readonly prefix: string;
-  /** The one text that it has got from its present expression, or none. null once no number may try it. */
-  readonly texts: readonly string[] | null;
 }
 
-function knownField(name: string, type: FieldType, column: string, texts: KnownField['texts'] = []): KnownField {
-  return { name, type, column, texts, prefix: `${escapeName(name)}=` };
+function knownField(name: string, type: FieldType, column: string): KnownField {
+  return { name, type, column, prefix: `${escapeName(name)}=` };
 }
 
 export class FieldTypes {
@@ -55,7 +50,9 @@ export class FieldTypes {
   private readonly memory: FieldMemory | null;
   private readonly fields = new Map<string, KnownField>();
   private rules: readonly FillingRule[] | null = null;
+  /** The columns that a rule fills with text, and those that can get only numbers. */
   private texts: ReadonlySet<string> = new Set();
+  private numbers: ReadonlySet<string> = new Set();
   /** In this batch: the fields whose type the server has named, and those for which its shards name different ones. */
   private readonly learned = new Set<string>();
   private readonly contested = new Set<string>();
@@ -89,12 +86,13 @@ export class FieldTypes {
     if (memory === null || memory.rules() === this.rules) return;
     this.rules = memory.rules();
     this.texts = new Set(this.rules.flatMap(({ columns }) => columns.flatMap((one) => (one.isText ? one.name : []))));
+    this.numbers = numberColumnsOf(this.rules);
     this.fields.clear();
     for (const [name, text] of [...(memory.state.all.get(this.table) ?? [])]) {
       const row = parseJson(text);
-      const [type, column, digest, texts = null] = Array.isArray(row) ? row : [];
+      const [type, column, digest] = Array.isArray(row) ? row : [];
       if (TYPES.includes(type) && digest === this.digestOf(column))
-        this.fields.set(name, knownField(name, type, column, texts));
+        this.fields.set(name, knownField(name, type, column));
       else memory.state.delete(this.table, name);
     }
   }
@@ -118,8 +116,8 @@ export class FieldTypes {
       if (name !== column && taken.includes(name)) continue;
       if (!mayAdd && !this.fields.has(name)) return null;
       const field = this.fields.get(name) ?? this.remember(knownField(name, FIRST_TYPES[sort], column));
-      if (fits(value, field.type) && !this.contested.has(name)) return this.noteValue(field, value);
-      const mayTry = sort === 'number' && name === column && field.texts !== null;
+      if (fits(value, field.type) && !this.contested.has(name)) return field;
+      const mayTry = sort === 'number' && name === column && this.numbers.has(column);
       if (!mayTry || this.learned.has(name) || this.failedTrials >= MAX_FAILED_TRIALS) continue;
       const float = this.tried.get(name) ?? knownField(name, 'float', column);
       this.tried.set(name, float);
@@ -144,16 +142,6 @@ export class FieldTypes {
     return true;
   }
 
-  private noteValue(field: KnownField, value: FieldValue): KnownField {
-    const { texts } = field;
-    if (texts === null) return field;
-    if (typeof value === 'boolean') return this.remember({ ...field, texts: null });
-    if (typeof value !== 'string') return field;
-    const text = value.slice(0, TEXT_CHARACTERS);
-    if (texts[0] === text || isMissing(value)) return field;
-    return this.remember({ ...field, texts: texts.length === 0 ? [text] : null });
-  }
-
   private learn(name: string, type: FieldType): boolean {
     const field = this.fields.get(name);
     if (field === undefined || this.contested.has(name) || (field.type === type && !this.tried.has(name))) return false;
@@ -163,9 +151,9 @@ export class FieldTypes {
   }
 
   private remember(field: KnownField): KnownField {
-    const { name, type, column, texts } = field;
+    const { name, type, column } = field;
     this.fields.set(name, field);
-    this.memory?.state.put(this.table, name, JSON.stringify([type, column, this.digestOf(column), texts]));
+    this.memory?.state.put(this.table, name, JSON.stringify([type, column, this.digestOf(column)]));
     return field;
   }
 
@@ -177,6 +165,16 @@ export class FieldTypes {
       .update(JSON.stringify([this.measurement, ...[...sources].sort()]))
       .digest('base64url');
   }
+}
+
+function numberColumnsOf(rules: readonly FillingRule[]): Set<string> {
+  const mayGiveOther = ({ columns, withFields }: FillingRule, column: string): boolean => {
+    const named = columns.find(({ name }) => name === column);
+    if (named !== undefined) return !named.isNumber;
+    return withFields !== undefined || columns.some(({ name }) => name === SPREAD);
+  };
+  const names = rules.flatMap(({ columns }) => columns.map(({ name }) => name));
+  return new Set(names.filter((name) => !rules.some((rule) => mayGiveOther(rule, name))));
 }
 
 /** A new field of numbers is a float, or 20.5 after 21 would not fit. */

@@ -73,7 +73,7 @@ describe.skipIf(!hasInflux)('a table (needs influxd)', () => {
     await send('spread', [{ n: 1, E: { P: 1.5, on: true }, E_P: '8', none: null, ...awkward }]);
     expect(await pointsOf('spread')).toEqual([
       {
-        ...{ id: 'd', n: 2, E_P: 1.5, E_on: true, E_P_field: '8', Time_field: 'noon', time_field2: 1, time_field: 2 },
+        ...{ id: 'd', n: 2, E_P: 1.5, E_on: true, E_P_field: 8, Time_field: 'noon', time_field2: 1, time_field: 2 },
         ...{ id_field: 3, field_field: 4, field: 5, a___: 6, 'x y,z=': 7 },
       },
     ]);
@@ -200,8 +200,8 @@ describe.skipIf(!hasInflux)('a table (needs influxd)', () => {
     ['erring', ['error', 5, 6], [{ v: 'error' }, { v_number: 5 }, { v_number: 6 }]],
     ['versions', ['1.9.3', '1.10', '007'], [{ v: '1.9.3' }, { v: '1.10' }, { v: '007' }]],
     ['quoted', [4, 5, '5.0', 'unknown', 'off'], [{ v: 4 }, { v: 5 }, { v: 5 }, { v_text: 'off' }]],
-    ['colours', ['004400', '45E100', '1.10'], [{ v: '004400' }, { v: '45E100' }, { v: '1.10' }]],
-    ['stray', ['1.9', 2, '1.10'], [{ v: '1.9' }, { v_number: 2 }, { v: '1.10' }]],
+    ['colours', ['FF0000', '004400', '45E100'], [{ v: 'FF0000' }, { v: '004400' }, { v: '45E100' }]],
+    ['mixed', ['21.50', 22, '23'], [{ v: 21.5 }, { v: 22 }, { v: 23 }]],
     ['modes', ['none', 'boost', 'none', ''], [{ v: 'boost' }, { v: 'none' }, { v: '' }]],
   ])('writes the values of %s: %j', async (table, values, points) => {
     await use(table, 'v = "payload.v"');
@@ -213,7 +213,7 @@ describe.skipIf(!hasInflux)('a table (needs influxd)', () => {
   });
 
   it('keeps text that string() has made, and overwrites no column with a field beside another', async () => {
-    await use('declared', 's = "string(payload.s)", v = "payload.v", v_text = "payload.s"');
+    await use('declared', 's = "string(payload.s)", v = "payload.v", v_text = "string(payload.s)"');
     await send('declared', [
       { s: '1.10', v: 1 },
       { s: '1.20', v: 'x' },
@@ -233,27 +233,47 @@ describe.skipIf(!hasInflux)('a table (needs influxd)', () => {
     expect(await bench.reasons('awkward')).toHaveLength(AWKWARD.filter(([, value]) => value === BROKEN).length);
   });
 
-  it('names once each field that a number in quotes has made one of text', async () => {
+  it('names once each field whose text loses its form as a number', async () => {
     await use('quoting', 'a = "payload.v", b = "double(payload.v)", c = "string(payload.v)", d = "payload.w"');
-    for (const v of ['1.5', '2']) await send('quoting', [{ v, w: 'on' }]);
+    for (const v of ['004400', '1.10']) await send('quoting', [{ v, w: '1.5' }]);
     expect(bench.logged('TAB-QUOTED', 'quoting').map(({ fields }) => fields?.column)).toEqual(['a']);
   });
 
-  it.each(['payload.v', 'double(payload.v)'])('gives numbers their field back in the next shard: %s', async (v) => {
-    const table = `back${v.length}`;
+  it('goes on with quoted numbers in a new shard, although it remembers nothing of their field', async () => {
+    await write('forgotten v=20.5 1700000000000000000');
+    await use('forgotten', 'v = "payload.v", time = "payload.t"');
+    await send('forgotten', [{ v: '21.50', t: 1_702_000_000 }]);
+    expect(await fieldsOf('forgotten')).toEqual([{ v: 20.5 }, { v: 21.5 }]);
+  });
+
+  it('gives the numbers of double() their field back in the next shard', async () => {
     const t = 1_700_000_000;
-    await use(table, 'v = "payload.v", time = "payload.t"');
-    await send(table, [{ v: 'error', t }]);
-    await use(table, `v = "${v}", time = "payload.t"`);
-    await send(table, [{ v: 1, t: t + 1 }]);
-    await send(table, [{ v: 2, t: t + 2e6 }]);
-    await send(table, [{ v: '3', t: t + 2e6 + 1 }]);
-    expect(await fieldsOf(`${table} WHERE time < ${t + 9}s`)).toEqual([{ v: 'error' }, { v_number: 1 }]);
-    expect(await fieldsOf(`${table} WHERE time > ${t + 9}s`)).toEqual([{ v: 2 }, { v: 3 }]);
+    await use('back', 'v = "payload.v", time = "payload.t"');
+    await send('back', [{ v: 'error', t }]);
+    await use('back', 'v = "double(payload.v)", time = "payload.t"');
+    await send('back', [{ v: 1, t: t + 1 }]);
+    await send('back', [{ v: 2, t: t + 2e6 }]);
+    await send('back', [{ v: '3', t: t + 2e6 + 1 }]);
+    expect(await fieldsOf(`back WHERE time < ${t + 9}s`)).toEqual([{ v: 'error' }, { v_number: 1 }]);
+    expect(await fieldsOf(`back WHERE time > ${t + 9}s`)).toEqual([{ v: 2 }, { v: 3 }]);
+  });
+
+  it.each([
+    ['named', 'v = "payload.v"'],
+    ['starred', `"*" = "{'v': payload.v}"`],
+  ])('keeps a field of text from the double() of another rule: %s', async (table, set) => {
+    const t = 1_700_000_000;
+    await bench.use(`${tableConf(table, `url = "${influx.url}", tags = []`, `${set}, time = "payload.t"`)}
+      rules.other { from = other, to_table = ${table}, set { v = "double(payload.v)", time = "payload.t" } }`);
+    await send(table, [{ v: 'ok', t }]);
+    await bench.send('other', [JSON.stringify({ v: 1, t: t + 2e6 })]);
+    await bench.drained(table);
+    expect(await fieldsOf(table)).toEqual([{ v: 'ok' }, { v_number: 1 }]);
   });
 
   it.each([
     ['states', 'run', 'idle', '1.10'],
+    ['steady', 'ok', 'ok', 'ok'],
     ['switches', true, true, false],
   ])('keeps the type of %s when a number begins the next shard', async (table, first, second, last) => {
     const t = 1_700_000_000;
@@ -265,9 +285,10 @@ describe.skipIf(!hasInflux)('a table (needs influxd)', () => {
     expect(await fieldsOf(table)).toEqual([{ v: first }, { v: second }, { v_number: 0 }, { v: last }]);
   });
 
-  it('gives numbers their field back when the measurement is dropped', async () => {
-    await use('dropped', 'v = "payload.v"');
-    for (const v of ['error', 'unavailable', 'error', 1]) await send('dropped', [{ v }]);
+  it('gives the numbers of double() their field back when the measurement is dropped', async () => {
+    await write('dropped v="error"');
+    await use('dropped', 'v = "double(payload.v)"');
+    await send('dropped', [{ v: 1 }]);
     await influx.query('DROP MEASUREMENT dropped');
     await send('dropped', [{ v: 2 }]);
     expect(await fieldsOf('dropped')).toEqual([{ v: 2 }]);
@@ -282,10 +303,12 @@ describe.skipIf(!hasInflux)('a table (needs influxd)', () => {
     const all = (value: unknown): object => Object.fromEntries(numbers(0, count).map((n) => [`f${n}`, value]));
     await use(table, '"*" = payload');
     await send(table, [all('error')]);
+    await use(table, String(numbers(0, count).map((n) => `f${n} = "double(payload.f${n})"`)));
+    await send(table, [all(0)]);
     const before = await requests();
     await send(table, [all(1)]);
     expect((await requests()) - before).toBe(wanted);
-    expect(Object.keys((await fieldsOf(table))[1])).toEqual(Array(count).fill(expect.stringMatching(/_number$/)));
+    expect(Object.keys((await fieldsOf(table))[2])).toEqual(Array(count).fill(expect.stringMatching(/_number$/)));
   });
 
   it('without set, keeps a long list whole, and gives a measurement at most 400 fields', async () => {
@@ -498,14 +521,15 @@ describe.skipIf(!hasInflux)('a table (needs influxd)', () => {
 });
 
 describe.skipIf(!hasVictoria)('a table (needs victoria-metrics)', () => {
-  it('finds the same numbers in awkward payloads, and gets numbers in a field that began with text', async () => {
+  it('finds the same numbers in awkward payloads, and gets those of double() after a text', async () => {
     const victoria = await TestVictoria.start();
     onTestFinished(() => victoria.stop());
     const url = `${victoria.origin}/write?db=plant`;
     await bench.use(awkwardConf(url) + tableConf('typeless', `url = "${url}", tags = []`, 'v = "payload.v"'));
     await sendAwkward();
-    await send('typeless', [{ v: 'error' }, { v: 5 }]);
-    await send('typeless', [{ v: 6 }]);
+    await send('typeless', [{ v: 'error' }]);
+    await bench.use(tableConf('typeless', `url = "${url}", tags = []`, 'v = "double(payload.v)"'));
+    for (const v of [5, 6]) await send('typeless', [{ v }]);
     const series = async (name: string): Promise<string[]> =>
       (await victoria.allSeries())
         .flatMap(({ metric, values }) => (metric.__name__ === name ? values.map((v) => `${metric.d} ${v}`) : []))
