@@ -21,6 +21,7 @@ import type {
   ListenerConfig,
   MqttConfig,
   PersistenceConfig,
+  ProxyConfig,
 } from '../../gateway/config/config.ts';
 import type { BridgeControl } from './bridge-control.ts';
 import type { ApiProblem, Author, Caution, ChangeResult, Json, JsonObject, Unmet } from './document.ts';
@@ -152,6 +153,7 @@ export interface ShownConfig {
   readonly auth: Pick<AuthConfig, 'allowAnonymous' | 'users' | 'httpAuth'>;
   readonly httpServer: Pick<HttpServerConfig, 'ipAddr' | 'port' | 'username' | 'password' | 'authType'> | null;
   readonly persistence: Pick<PersistenceConfig, 'enable' | 'path' | 'sync'>;
+  readonly proxy: readonly Pick<ProxyConfig, 'name' | 'map'>[];
 }
 
 export interface ConfigControl {

@@ -290,6 +290,7 @@ export class ConfigStandIn implements ConfigControl {
       },
     },
     httpServer: { ipAddr: '127.0.0.1', port: 8081, username: 'admin', password: 's3cr3t-Pw!', authType: 'basic' },
+    proxy: [],
     persistence: { enable: false, path: '', sync: 'ack' },
   };
   readonly sets: Map<string, Json>[] = [];

@@ -1,57 +1,32 @@
-// Upstream lookup tables: NGINX's map, with its precedence, and split_clients. Compiled by rules.ts; route.ts queries
-// them. Pure. Values may come from clients, so patterns run on the linear engine. Source: NGINX, ngx_stream_map_module
-// (exact text, longest *. mask, longest .* mask, first pattern), ngx_stream_geo_module (the smallest network),
-// ngx_stream_split_clients_module.
-import type { AddressTest } from '../../../core/base/net/networks.ts';
+// Upstream lookup tables: NGINX's map and split_clients. Compiled by rules.ts; route.ts queries them. Pure. Values may
+// come from clients, so patterns run on the linear engine. Source: NGINX, ngx_stream_split_clients_module.
 import type { MapOptions, ShareOptions } from '../proxy.ts';
 
 export interface LookupTable {
   find(value: string): string | null;
 }
 
-interface Mask {
-  readonly text: string;
-  readonly upstream: string;
-}
-
-export function compileMap(map: Omit<MapOptions, 'source'>): LookupTable {
+export function compileMap(map: Pick<MapOptions, 'values' | 'ignoreCase' | 'default'>): LookupTable {
   const fold = map.ignoreCase ? (text: string): string => text.toLowerCase() : (text: string): string => text;
+  const entries = map.values.map((entry) => ('text' in entry ? { ...entry, text: fold(entry.text) } : entry));
+  // Texts decide first, and there may be thousands of them.
   const exact = new Map<string, string>();
-  const suffixes: Mask[] = [];
-  const prefixes: Mask[] = [];
-  const patterns: { readonly pattern: RegExp; readonly upstream: string }[] = [];
-  const networks: { readonly bits: number; readonly has: AddressTest; readonly upstream: string }[] = [];
-  for (const { key, pattern, network, upstream } of map.values) {
-    if (network) networks.push({ ...network, upstream });
-    else if (pattern !== null) patterns.push({ pattern, upstream });
-    else if (map.hostnames && key.startsWith('*.')) suffixes.push({ text: fold(key.slice(1)), upstream });
-    else if (map.hostnames && key.startsWith('.')) {
-      suffixes.push({ text: fold(key), upstream });
-      addFirst(exact, fold(key.slice(1)), upstream);
-    } else if (map.hostnames && key.endsWith('.*')) prefixes.push({ text: fold(key.slice(0, -1)), upstream });
-    else addFirst(exact, fold(key), upstream);
-  }
-  const longestFirst = (a: Mask, b: Mask): number => b.text.length - a.text.length;
-  suffixes.sort(longestFirst);
-  prefixes.sort(longestFirst);
-  networks.sort((a, b) => b.bits - a.bits);
+  for (const entry of entries)
+    if (entry.kind === 'text' && !exact.has(entry.text)) exact.set(entry.text, entry.upstream);
+  const others = entries.filter(({ kind }) => kind !== 'text');
   return {
     find(value) {
       const folded = fold(value);
-      return (
-        exact.get(folded) ??
-        networks.find(({ has }) => has(value))?.upstream ??
-        suffixes.find(({ text }) => folded.length > text.length && folded.endsWith(text))?.upstream ??
-        prefixes.find(({ text }) => folded.length > text.length && folded.startsWith(text))?.upstream ??
-        patterns.find(({ pattern }) => pattern.test(value))?.upstream ??
-        map.default
-      );
+      return exact.get(folded) ?? others.find((entry) => matches(entry, value, folded))?.upstream ?? map.default;
     },
   };
 }
 
-function addFirst(map: Map<string, string>, key: string, upstream: string): void {
-  if (!map.has(key)) map.set(key, upstream);
+function matches(entry: MapOptions['values'][number], value: string, folded: string): boolean {
+  if (entry.kind === 'network') return entry.has(value);
+  if (entry.kind === 'pattern') return entry.pattern.test(value);
+  const { kind, text } = entry;
+  return folded.length > text.length && (kind === 'suffix' ? folded.endsWith(text) : folded.startsWith(text));
 }
 
 /** 100%, in hundredths of a percent. */

@@ -35,6 +35,7 @@ export type HasEnv = (name: string) => boolean;
 const ADDRESS = '$' + '{remote_addr}';
 /** The built-in broker as the target of a route. */
 const LOCAL = 'local';
+const MAP_KINDS: readonly MapEntry['kind'][] = ['text', 'network', 'suffix', 'prefix', 'pattern'];
 
 export function buildProxies(root: CheckedRoot, hasEnv: HasEnv, sink: Sink): ProxyConfig[] {
   return [...root.proxy].map(([name, block]) => buildProxy(name, block, root, hasEnv, sink));
@@ -156,26 +157,39 @@ function checkShares(split: ProxyKeys['split'], sink: Sink): void {
   if (sum > 10_000) sink.refuse(split[split.length - 1], 'percent', 'the shares add up to more than 100 percent');
 }
 
+/**
+ * In the order in which they decide. Source: NGINX, ngx_stream_map_module (exact text, longest *. mask, longest .*
+ * mask, first pattern) and ngx_stream_geo_module (the smallest network).
+ */
 function mapEntries(map: NonNullable<ProxyKeys['map']>, sink: Sink): MapEntry[] {
   const values: MapEntry[] = [];
   for (const [key, upstream] of map.values) {
-    if (map.source === ADDRESS && key.includes('/') && !key.startsWith('~')) {
+    // A leading backslash makes the key literal.
+    const text = key.replace(/^\\/, '');
+    if (key.startsWith('~')) {
+      const ignoreCase = key.startsWith('~*');
+      const pattern = compilePattern(key.slice(ignoreCase ? 2 : 1), ignoreCase);
+      if (typeof pattern === 'string') sink.refuse(map, 'values', `${key}: ${pattern}`);
+      else values.push({ kind: 'pattern', pattern, key, upstream });
+    } else if (map.source === ADDRESS && key.includes('/')) {
       const has = networkTest([key]);
       if (has === null) sink.refuse(map, 'values', `${key}: an address or network expected, such as 10.0.0.0/8`);
-      else values.push({ key, pattern: null, network: { bits: Number(key.split('/')[1]), has }, upstream });
-      continue;
-    }
-    if (!key.startsWith('~')) {
-      // A leading backslash makes the key literal.
-      values.push({ key: key.startsWith('\\') ? key.slice(1) : key, pattern: null, network: null, upstream });
-      continue;
-    }
-    const ignoreCase = key.startsWith('~*');
-    const pattern = compilePattern(key.slice(ignoreCase ? 2 : 1), ignoreCase);
-    if (typeof pattern === 'string') sink.refuse(map, 'values', `${key}: ${pattern}`);
-    else values.push({ key, pattern, network: null, upstream });
+      else values.push({ kind: 'network', bits: Number(key.split('/')[1]), has, key, upstream });
+    } else if (map.hostnames && /^\*?\./.test(text)) {
+      values.push({ kind: 'suffix', text: text.replace(/^\*/, ''), key, upstream });
+      if (text.startsWith('.')) values.push({ kind: 'text', text: text.slice(1), key: null, upstream });
+    } else if (map.hostnames && text.endsWith('.*'))
+      values.push({ kind: 'prefix', text: text.slice(0, -1), key, upstream });
+    else values.push({ kind: 'text', text, key, upstream });
   }
-  return values;
+  return values.sort(
+    (a, b) => MAP_KINDS.indexOf(a.kind) - MAP_KINDS.indexOf(b.kind) || specificity(b) - specificity(a),
+  );
+}
+
+function specificity(entry: MapEntry): number {
+  if (entry.kind === 'network') return entry.bits;
+  return entry.kind === 'suffix' || entry.kind === 'prefix' ? entry.text.length : 0;
 }
 
 function checkUdp(block: ProxyKeys, sink: Sink): void {

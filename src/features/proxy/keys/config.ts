@@ -27,17 +27,19 @@ export type RouteConfig = Omit<ProxyKeys['routes'][number], 'match'> &
     readonly match: readonly RouteCondition[];
   };
 
-export interface MapEntry {
-  /** As written: a literal, "*.suffix", "prefix.*", a network or a "~pattern". */
-  readonly key: string;
-  /** null for literals and masks. */
-  readonly pattern: RegExp | null;
-  /** Set if the key is a network, otherwise null. */
-  readonly network: { readonly bits: number; readonly has: AddressTest } | null;
-  readonly upstream: string;
-}
+type MapTest =
+  /** A mask has its text without the star. */
+  | { readonly kind: 'text' | 'suffix' | 'prefix'; readonly text: string }
+  | { readonly kind: 'network'; readonly bits: number; readonly has: AddressTest }
+  | { readonly kind: 'pattern'; readonly pattern: RegExp };
 
-/** Values are in file order. */
+export type MapEntry = MapTest & {
+  /** As written. null for the text "example.org" that the mask ".example.org" also stands for. */
+  readonly key: string | null;
+  readonly upstream: string;
+};
+
+/** Values are in the order in which they decide. */
 export type ProxyMapConfig = Omit<NonNullable<ProxyKeys['map']>, 'values'> & { readonly values: readonly MapEntry[] };
 
 export type ProxyConfig = Omit<

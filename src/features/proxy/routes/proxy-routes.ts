@@ -1,8 +1,9 @@
 // The way of a client through each proxy, as rows in the order in which proxy/connect/route.ts decides. Pure.
 import * as v from 'valibot';
-import type { Json, JsonObject } from '../../../tools/admin/admin.ts';
+import type { Json, JsonObject, ShownConfig } from '../../../tools/admin/admin.ts';
 import { isObject } from '../../../tools/admin/http/answer.ts';
 import { arrayOf, component, FLAG, NUMBER, TEXT, type TypeOf } from '../../../tools/admin/http/schema.ts';
+import type { MapOptions } from '../proxy.ts';
 
 const STEP = v.object({
   /** allow: the clients that match none of these are refused. rest: all other clients. topic: messages, not clients. */
@@ -26,8 +27,6 @@ type Share = { readonly percent: number | '*'; readonly upstream: string | null 
 interface ShownMap {
   readonly source: string;
   readonly ignore_case: boolean;
-  readonly hostnames: boolean;
-  readonly values: Record<string, string>;
   readonly default: string | null;
 }
 
@@ -64,23 +63,13 @@ function divided(shares: readonly Share[]): ProxyStepJson['to'] {
   });
 }
 
-/** Where an entry comes in proxy/connect/map.ts: by its kind, and then the more specific first. */
-function precedenceOf(written: string, { source, hostnames }: ShownMap): [kind: number, specificity: number] {
-  if (written.startsWith('~')) return [4, 0];
-  if (source === `\${remote_addr}` && written.includes('/')) return [1, Number(written.split('/')[1])];
-  const key = written.replace(/^\\/, '');
-  if (hostnames && /^\*?\./.test(key)) return [2, key.replace(/^\*/, '').length];
-  return hostnames && key.endsWith('.*') ? [3, key.length] : [0, 0];
-}
-
-function mapSteps(map: ShownMap): ProxyStepJson[] {
-  const entries = Object.entries(map.values).map(([key, upstream]) => ({ key, upstream, at: precedenceOf(key, map) }));
+function mapSteps({ source, ignore_case }: ShownMap, entries: MapOptions['values']): ProxyStepJson[] {
   return entries
-    .sort(({ at: a }, { at: b }) => a[0] - b[0] || b[1] - a[1])
-    .map(({ key, upstream }) => ({
-      ...step('map', `${map.source} = ${key}`, upstream),
+    .filter(({ key }) => key !== null)
+    .map(({ key, kind, upstream }) => ({
+      ...step('map', `${source} = ${key}`, upstream),
       // A pattern says that for itself.
-      ...(map.ignore_case && !key.startsWith('~') && { ignore_case: true }),
+      ...(ignore_case && kind !== 'pattern' && { ignore_case: true }),
     }));
 }
 
@@ -88,16 +77,10 @@ function step(kind: ProxyStepJson['kind'], match: string, upstream: string | nul
   return { kind, match, to: [{ upstream, percent: 100 }] };
 }
 
-function stepsOf({
-  deny,
-  allow,
-  routes,
-  map,
-  split,
-  split_key,
-  default: fallback,
-  topics,
-}: ShownProxy): ProxyStepJson[] {
+function stepsOf(
+  { deny, allow, routes, map, split, split_key, default: fallback, topics }: ShownProxy,
+  entries: MapOptions['values'],
+): ProxyStepJson[] {
   const sharedOut = (shares: readonly Share[]) => ({ to: divided(shares), split_key });
   const isSplit = !map?.default && split.length > 0;
   return [
@@ -107,7 +90,7 @@ function stepsOf({
       ...step('route', matchText(match), upstream),
       ...(upstream === null && sharedOut(split)),
     })),
-    ...(map === null ? [] : mapSteps(map)),
+    ...(map === null ? [] : mapSteps(map, entries)),
     {
       ...step('rest', '', map?.default || fallback),
       ...(isSplit && sharedOut([...split, { upstream: fallback, percent: '*' }])),
@@ -117,11 +100,11 @@ function stepsOf({
 }
 
 /** @param tree the effective configuration */
-export function proxyWays(tree: JsonObject): TypeOf<typeof PROXY_WAY>[] {
+export function proxyWays(tree: JsonObject, built: ShownConfig['proxy']): TypeOf<typeof PROXY_WAY>[] {
   return Object.entries((tree.proxy ?? {}) as unknown as Record<string, ShownProxy>).map(([name, proxy]) => ({
     name,
     enable: proxy.enable,
     bind: [proxy.bind].flat().join(', '),
-    steps: stepsOf(proxy),
+    steps: stepsOf(proxy, built.find((one) => one.name === name)?.map?.values ?? []),
   }));
 }

@@ -60,7 +60,7 @@ export const PROXY_ROUTES = [
     text: 'where each proxy sends which clients, in the order in which it decides',
     role: 'viewer',
     reply: { data: arrayOf(PROXY_WAY) },
-    handle: (_, { config }) => ({ data: proxyWays(config.view()) }),
+    handle: (_, { config }) => ({ data: proxyWays(config.view(), config.current().proxy) }),
   }),
   route('POST /proxy/upstreams/{name}/drain', {
     text: 'takes a server out of its pool until the next restart, or puts it back; its connections stay open',

@@ -1,22 +1,30 @@
 // Tables and shares: NGINX's precedence, and its hash for splitting clients.
 import fc from 'fast-check';
-import { describe, expect, it } from 'vitest';
+import { assert, describe, expect, it } from 'vitest';
 import { chooseShare, compileMap, murmur2 } from '../../../../src/features/proxy/connect/map.ts';
+import { proxyWays } from '../../../../src/features/proxy/routes/proxy-routes.ts';
+import { loadConfig } from '../../../../src/gateway/config/load.ts';
 
-const table = (values: Record<string, string>, fields: { ignoreCase?: boolean; hostnames?: boolean } = {}) =>
-  compileMap({
-    ignoreCase: false,
-    hostnames: true,
-    default: 'default',
-    values: Object.entries(values).map(([key, upstream]) =>
-      key.startsWith('~')
-        ? { key, network: null, pattern: new RegExp(key.slice(1)), upstream }
-        : { key, network: null, pattern: null, upstream },
-    ),
-    ...fields,
-  });
+function table(values: Record<string, string>, { ignoreCase = false, hostnames = true, source = '$clientid' } = {}) {
+  const names = [...Object.values(values), 'default'];
+  const upstreams = Object.fromEntries(names.map((name) => [name, { servers: [{ addr: '127.0.0.1:9' }] }]));
+  const map = { source, values, hostnames, ignore_case: ignoreCase, default: 'default' };
+  const text = JSON.stringify({ upstreams, proxy: { p: { bind: '127.0.0.1:1885', map } } });
+  const { config, tree } = loadConfig({ text: { text, dialect: 'hocon' }, env: {} });
+  const built = config.proxy[0].map;
+  assert(built !== null);
+  const steps = proxyWays(JSON.parse(JSON.stringify(tree)), config.proxy)[0].steps;
+  return { ...compileMap(built), listed: steps.flatMap(({ kind, to }) => (kind === 'map' ? to[0].upstream : [])) };
+}
 
 describe('a map', () => {
+  it('is listed in the order in which it decides', () => {
+    const values = { '~1': 'pattern', '10.*': 'prefix', '.1': 'suffix', '10.0.0.0/8': 'wide', '10.1.0.0/16': 'narrow' };
+    const { find, listed } = table({ ...values, '10.1.0.1': 'text' }, { source: `\${remote_addr}` });
+    expect(listed).toEqual(['text', 'narrow', 'wide', 'suffix', 'prefix', 'pattern']);
+    expect(['10.1.0.1', '10.1.1.1', '10.2.0.1', '10.x.1', '10.x', 'x1'].map(find)).toEqual(listed);
+  });
+
   it('prefers texts, then the longest *. mask, the longest .* mask, the first pattern, the default', () => {
     const { find } = table({
       '~a': 'pattern1',

@@ -82,7 +82,7 @@ proxy.p { bind = "127.0.0.1:1", default = c
       source: '${clientid}',
       ignoreCase: false,
       hostnames: false,
-      values: [{ key: 'm', network: null, pattern: null, upstream: 'mapped' }],
+      values: [{ kind: 'text' as const, text: 'm', key: 'm', upstream: 'mapped' }],
       default: null,
     };
     const all = {
