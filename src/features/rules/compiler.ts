@@ -9,7 +9,6 @@ import { isShared, isTopicFilter, isTopicName, matches } from '../../core/mqtt/t
 import { type Expression, Expressions, type ScopeKind } from './expression.ts';
 import { withItemFields } from './items.ts';
 import { kindOfRule } from './keys/schema.ts';
-import { isNonNumberWord } from './payload.ts';
 import { conditionApartFrom, type FieldPath, overlaps } from './reads.ts';
 import type { PayloadDecoder, RuleOptions } from './rules.ts';
 
@@ -48,8 +47,6 @@ export interface CompiledRule {
   readonly readsFields: boolean;
   /** Whether a broken payload (payload.ts) is of use to it, and so no error. */
   readonly takesBroken: boolean;
-  /** Whether one of them names a word such as 'nan', and so expects a bare one as text. */
-  readonly namesNonNumber: boolean;
   /** Whether one of them calls unpack(). */
   readonly unpacks: boolean;
   readonly decoder: PayloadDecoder | null;
@@ -128,8 +125,7 @@ export class Compiler {
     const takesBroken =
       !(readsFields || spreadsPayload) || readsRaw || (ruleKind === 'messages' && forwardsAnyway(options));
     const unpacks = expressions.some((one) => one.unpacks.length > 0);
-    const namesNonNumber = expressions.some((one) => one.texts.some(isNonNumberWord));
-    const reads = { names, fields, readsFields, takesBroken, namesNonNumber, unpacks };
+    const reads = { names, fields, readsFields, takesBroken, unpacks };
     return { options, sources, decoder, each, where, set, changed, value, time, observes, ...reads };
   }
 }

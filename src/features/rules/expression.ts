@@ -96,8 +96,6 @@ export interface Expression {
   readonly paths: readonly FieldPath[];
   /** For each call of unpack(), the variable that it is given as a whole, or null. */
   readonly unpacks: readonly (string | null)[];
-  /** Its string literals. */
-  readonly texts: readonly string[];
   /** The CEL type of its value; "dyn" if that depends on the message. */
   readonly type: string;
   /** Nesting depth of comprehensions; 0 = none. */
@@ -181,8 +179,7 @@ export class Expressions {
       const expression = expressionOf(source, parsed, found, this.errors, this.steps, this.perItem);
       const unpacks = found.nodes.flatMap((node) => unpackArguments(node)?.slice(0, 1).map(variableIn) ?? []);
       const evaluate = unpacks.length === 0 ? expression.evaluate : this.withNonNumber(expression.evaluate);
-      const texts = found.nodes.flatMap(({ op, args }) => (op === 'value' && typeof args === 'string' ? args : []));
-      return { ...expression, evaluate, paths, unpacks, texts, type: checked.type ?? 'dyn' };
+      return { ...expression, evaluate, paths, unpacks, type: checked.type ?? 'dyn' };
     } catch (error) {
       return firstLine(error);
     }
@@ -283,7 +280,7 @@ function expressionOf(
   errors: LoopErrors,
   steps: StepBudget,
   perItem: boolean,
-): Omit<Expression, 'type' | 'paths' | 'unpacks' | 'texts'> {
+): Omit<Expression, 'type' | 'paths' | 'unpacks'> {
   const { names, loops, splits } = found;
   const reads = loopReads(parsed.ast, perItem);
   let itemValues = LEAST_VALUES;

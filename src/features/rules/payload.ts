@@ -6,7 +6,7 @@
 import { isUtf8 } from 'node:buffer';
 import { asSent, withoutClosingNul } from '../../core/base/row.ts';
 import { parseJson } from '../../core/base/text/json.ts';
-import { jsonErrorAt, readJson } from '../../core/base/text/json-reader.ts';
+import { isBareNonNumber, jsonErrorAt, readJson } from '../../core/base/text/json-reader.ts';
 import { mayHideType, withPlainTypes } from './exact.ts';
 import type { RuleOptions } from './rules.ts';
 
@@ -20,8 +20,6 @@ const MAY_HAVE_NON_NUMBER = /nan|inf/i;
 const SHORT_BYTES = 1024;
 /** Enough for the indentation before a first name. */
 const START_BYTES = 32;
-/** "-Infinity" with a line break. */
-const MAX_BARE_CHARACTERS = 11;
 
 /**
  * Undefined if the payload is not JSON.
@@ -35,11 +33,6 @@ export function jsonIn(bytes: Buffer, nonNumber: string | null = null): unknown 
   let value = parseJson(text);
   if (value === undefined) value = withNonNumbers(text, nonNumber);
   return value !== undefined && mayHideType(text) ? withPlainTypes(value) : value;
-}
-
-/** Whether the text is nothing but a word for NaN or an infinity. */
-export function isNonNumberWord(text: string): boolean {
-  return withNonNumbers(text, null) === null;
 }
 
 /** False if jsonIn() is sure to find no NaN and no infinity. */
@@ -79,9 +72,9 @@ function withoutNul(text: string): string {
 /** Undefined if the text is not JSON even with them. */
 function withNonNumbers(text: string, nonNumber: string | null): unknown {
   // A log line with "info" must not cost an exception.
-  const mayBeJson = text.length <= MAX_BARE_CHARACTERS || BEGINS_LIKE_JSON.test(text);
+  const mayBeJson = BEGINS_LIKE_JSON.test(text) ? MAY_HAVE_NON_NUMBER.test(text) : isBareNonNumber(text);
   try {
-    return mayBeJson && MAY_HAVE_NON_NUMBER.test(text) ? readJson(text, true, nonNumber) : undefined;
+    return mayBeJson ? readJson(text, true, nonNumber) : undefined;
   } catch {
     return undefined;
   }

@@ -27,7 +27,6 @@ import { type ChangedValue, numberIn } from './pace.ts';
 import {
   beginsLikeJson,
   beginsLikeObject,
-  isNonNumberWord,
   jsonIn,
   mayHaveNonNumbers,
   syntaxErrorOf,
@@ -135,8 +134,6 @@ export class Transform {
   private isUnparsed = false;
   /** The bytes of which `payload` is the JSON value; valid while its message is being handled. */
   private json: Buffer | null = null;
-  /** The payload as text, if it is only a word for NaN or an infinity. */
-  private bareWord: string | null = null;
   /** See withWords(); undefined until it is needed. */
   private worded: WordedMessage | null | undefined;
   /** With `each`: the items of the message, and the index of the one at hand. */
@@ -188,7 +185,6 @@ export class Transform {
     this.syntaxError = undefined;
     this.isUnread = false;
     this.json = null;
-    this.bareWord = null;
     this.worded = undefined;
     scope.qos = QOS[qos];
     scope.retain = input.retain;
@@ -202,9 +198,7 @@ export class Transform {
       const form = rule.options.payload;
       if (decoded === undefined && (form === 'auto' || form === 'json')) this.json = payloadOf(input);
       const parsed = this.json === null ? decoded : jsonIn(this.json);
-      const text = parsed === null ? unparsed(payloadOf(input), form) : null;
-      if (typeof text === 'string' && isNonNumberWord(text)) this.bareWord = text;
-      this.isUnparsed = parsed === undefined || (this.bareWord !== null && rule.namesNonNumber);
+      this.isUnparsed = parsed === undefined;
       if (this.isUnparsed && form === 'json') return 'not-json';
       scope.payload = this.isUnparsed ? unparsed(payloadOf(input), form) : parsed;
     }
@@ -381,18 +375,6 @@ export class Transform {
     return beginsLikeObject(this.scope.payload as UnparsedPayload);
   }
 
-  /** An expression that cannot take a bare `nan` or `inf` as null, such as string(payload), gets the word. */
-  private evaluate(expression: Expression): unknown {
-    const { scope, bareWord } = this;
-    const { maxValues } = this.rule.options;
-    try {
-      return expression.evaluate(scope, maxValues);
-    } catch (error) {
-      if (bareWord === null || scope.payload !== null) throw error;
-      return expression.evaluate({ ...scope, payload: bareWord }, maxValues);
-    }
-  }
-
   private takeItem({ keys, values }: Items, index: number): void {
     this.scope.key = keys === null ? BigInt(index) : keys[index];
     this.scope.item = values[index];
@@ -457,7 +439,7 @@ export class Transform {
     const { changed } = this.rule;
     if (changed === null) return null;
     try {
-      const value = this.evaluate(changed);
+      const value = changed.evaluate(this.scope, this.rule.options.maxValues);
       if (typeof value === 'string') return { text: writeJson(value), number: numberIn(value) };
       if (typeof value !== 'number' && typeof value !== 'bigint') return { text: writeJson(value), number: null };
       return { text: String(value), number: typeof value === 'bigint' || Number.isFinite(value) ? value : null };
@@ -469,9 +451,9 @@ export class Transform {
 
   /** The value of `changed` in a message that `where` has just rejected; null if that says nothing about the value. */
   observedValue(): ChangedValue | null {
-    const { observes } = this.rule;
+    const { observes, options } = this.rule;
     try {
-      return observes !== null && this.evaluate(observes) === true ? this.changedValue() : null;
+      return observes?.evaluate(this.scope, options.maxValues) === true ? this.changedValue() : null;
     } catch {
       return null;
     }
@@ -493,7 +475,7 @@ export class Transform {
     const { where } = this.rule;
     if (where === null) return 'passed';
     try {
-      const value = this.evaluate(where);
+      const value = where.evaluate(this.scope, this.rule.options.maxValues);
       if (value === true) return 'passed';
       if (value === false) return 'filtered';
       this.error = `where: the value must be a bool, not ${kindOf(value)}`;
@@ -517,7 +499,7 @@ export class Transform {
     for (let i = 0; i < rule.set.length; i++) {
       const [name, expression] = rule.set[i];
       try {
-        const value = this.evaluate(expression);
+        const value = expression.evaluate(this.scope, rule.options.maxValues);
         // In JSON, only a mistake in the rule gives such a number.
         if (typeof value === 'number' && !Number.isFinite(value) && !this.measured)
           throw new Error(`${value} has no JSON form`);
@@ -548,7 +530,7 @@ export class Transform {
       const [name, expression] = rule.set[i];
       let member = 'null';
       try {
-        const value = this.evaluate(expression);
+        const value = expression.evaluate(this.scope, rule.options.maxValues);
         // double() makes NaN of the word "nan".
         const isNonNumber = typeof value === 'number' && !Number.isFinite(value);
         if (isNonNumber && !this.measured)
@@ -578,9 +560,9 @@ export class Transform {
 
   /** The result is `value`, or else the item. */
   private buildValue(): TransformOutcome {
-    const { value: expression } = this.rule;
+    const { value: expression, options } = this.rule;
     try {
-      const value = expression === null ? this.scope.item : this.evaluate(expression);
+      const value = expression === null ? this.scope.item : expression.evaluate(this.scope, options.maxValues);
       if (typeof value === 'number' && !Number.isFinite(value) && !this.measured)
         throw new Error(`${value} has no JSON form`);
       if (expression !== null && value instanceof Uint8Array) {

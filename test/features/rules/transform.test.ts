@@ -239,14 +239,21 @@ describe('payloads that are nearly JSON', () => {
   });
 
   test.each([
-    [{ where: "payload != 'nan'" }, 'nan', 'where is false'],
-    [{ where: "payload == 'nan'" }, 'nan\0', 'nan\0'],
-    [{ where: "!(payload in ['NaN', 'unavailable'])" }, 'NaN', 'where is false'],
+    [{ where: "payload != 'nan'", set: { v: 'payload' } }, 'nan', '{"v":null}'],
+    [{ set: { v: 'payload', named: "payload == 'inf'" } }, 'nan\0', '{"v":null,"named":false}'],
     [{ where: "payload.a != 'nan'", set: { v: 'payload.a' } }, '{"a":nan}', '{"v":null}'],
-    [{ where: 'double(payload) > 80' }, 'inf', 'inf'],
-    [{ where: 'double(payload) > 80' }, '-inf', 'where is false'],
-    [{ set: { v: 'string(payload)' } }, 'Infinity', '{"v":"Infinity"}'],
-    [{ set: { v: 'payload' } }, 'nan', '{"v":null}'],
+    [{ where: 'double(payload) > 80' }, 'inf', expect.stringMatching(/^where: .*null/)],
+    [{ set: { v: 'string(payload)' } }, 'Infinity', expect.stringMatching(/^set.v: .*null/)],
+    [{ set: { v: 'payload' } }, 'Inf', '{"v":"Inf"}'],
+    [{ set: { v: 'payload' } }, '{"a":Inf}', '{"v":{"a":null}}'],
+    [{ where: "payload != 'nan'", payload: 'text' }, 'nan', 'where is false'],
+    [{ where: 'double(payload) > 80', payload: 'text' }, 'inf', 'inf'],
+    [{ set: { v: 'payload' }, payload: 'text' }, 'inf', '{"v":"inf"}'],
+  ] as const)('%j reads %j in the same way whatever its expressions are', (rule, payload, expected) => {
+    expect(resultOf(rule, payload)).toEqual(expected);
+  });
+
+  test.each([
     [{ where: "payload.contains('ERROR')" }, '{"l":"ERROR"}\n{"l":1}', '{"l":"ERROR"}\n{"l":1}'],
     [{ where: "payload != 'offline'" }, '{"a":1,}', '{"a":1,}'],
     [{ changed: 'payload' }, '{"a":1,}', '{"a":1,}'],

@@ -9,6 +9,8 @@ const LONG_INTEGER = /-?[1-9][0-9]{15,19}(?![0-9.eE])/y;
 const LITERALS = Object.entries({ true: true, false: false, null: null });
 /** Python, C and Go write these for floats that JSON has no form for. "(ind)" is from Microsoft's C library. */
 const NON_NUMBER = /[-+]?(?:NaN|nan(?:\(ind\))?|Infinity|[Ii]nf)/y;
+/** Go always writes a sign, so "Inf" alone is a name or a log level. */
+const BARE_NON_NUMBER = new RegExp(`^\\s*(?!Inf\\b)${NON_NUMBER.source}\\s*$`);
 const MOST = 2n ** 64n;
 const LEAST = -(2n ** 63n);
 const MOST_SAFE = BigInt(Number.MAX_SAFE_INTEGER);
@@ -29,6 +31,11 @@ type Container = unknown[] | Record<string, unknown>;
  */
 export function readJson(text: string, exact: boolean, nonNumber?: string | null): unknown {
   return new Reader(text, exact, nonNumber).document();
+}
+
+/** Whether the whole text is a word for NaN or an infinity. */
+export function isBareNonNumber(text: string): boolean {
+  return BARE_NON_NUMBER.test(text);
 }
 
 /** The position at which a text stops being JSON; -1 if it is JSON. */

@@ -5,6 +5,7 @@ import { type BrokerUrl, parseBrokerUrl } from '../../../core/base/net/broker-ur
 import { isLoopback } from '../../../core/base/net/networks.ts';
 import { targetsOf } from '../../../core/base/receivers.ts';
 import { MOST_VALUES } from '../../../core/base/text/json.ts';
+import { isBareNonNumber } from '../../../core/base/text/json-reader.ts';
 import { PHRASES } from '../../../core/base/text/phrases.ts';
 import { hasWildcard, levels } from '../../../core/mqtt/topic.ts';
 import { checkEffects } from '../../../gateway/config/effects.ts';
@@ -22,6 +23,9 @@ import { type CheckedRules, DAY_MS, REPUB, REPUB_SERVER, RULE } from './schema.t
 const MIN_WINDOW_MS = 1000;
 const MIN_EVERY_MS = 100;
 const MINUTE_MS = 60_000;
+/** `payload` itself or a method of it, but no field. */
+const WHOLE_PAYLOAD = /\bpayload\b(?:\.\w+\(|(?![.[]))/;
+const STRING_LITERAL = /(['"])(.*?)\1/g;
 
 /** Whether a connection to this loopback address reaches the gateway's own broker. */
 type OwnAddressTest = (server: BrokerUrl) => boolean;
@@ -87,6 +91,7 @@ export function buildRule(name: string, block: ValueOf<typeof RULE>, sink: Sink)
   if (rule.toTable !== '') checkRowRule(block, sink);
   else if (rule.to === '' && targetsOf(rule).length === 0) sink.refuse(block, 'to', PHRASES.needsTarget);
   checkKind(rule, block, sink);
+  checkWords(rule, block, sink);
   if (rule.windowMs > 0) checkWindow(rule, block, sink);
   else if (rule.everyMs > 0) checkEvery(rule, block, sink);
   else if (rule.forMs > 0) checkFor(rule, block, sink);
@@ -132,6 +137,18 @@ function shiftsOf(starts: readonly string[], block: object, sink: Sink): { windo
 }
 
 type RuleKeys = Omit<RuleConfig, 'name' | 'places' | 'source'>;
+
+/** Warns of an expression that looks for a payload such as `nan`, which it would never find. */
+function checkWords(rule: RuleKeys, block: object, sink: Sink): void {
+  if (rule.payload !== 'auto') return;
+  const { where, changed, value, set } = rule;
+  for (const [key, source] of [...Object.entries({ where, changed, value }), ...set.map(([, one]) => ['set', one])]) {
+    const texts = WHOLE_PAYLOAD.test(source) ? [...source.matchAll(STRING_LITERAL)] : [];
+    const word = texts.map((match) => match[2]).find(isBareNonNumber);
+    if (word !== undefined)
+      sink.doubt(block, key, `the payload ${word} is read as null; to read it as text, write payload = text`);
+  }
+}
 
 /** Refuses a second kind, and the keys that need single messages. */
 function checkAlone(own: 'window' | 'every' | 'for', rule: RuleKeys, block: object, sink: Sink): void {
