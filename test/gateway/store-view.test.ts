@@ -18,7 +18,7 @@ function config(path: string): PersistenceConfig {
   const settings = {
     sync: 'ack',
     ackDelayMs: 0,
-    commitGapMs: null,
+    commitGapMs: 0,
     intervalMs: 100,
     maxSize: 1 << 20,
     onCorrupt: 'start',

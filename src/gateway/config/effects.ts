@@ -94,10 +94,11 @@ function isMeant(key: Key<unknown>, value: unknown, unmet: Condition, inPrinted:
   return !isOff(value as Values, sink) && !(isDefault && isPrinted(key.inside.fields, value as Values, sink));
 }
 
-/** The reference file, `check --print` and the REST API spell out every key that has a default. */
+/** The reference file, `check --print` and the REST API spell out every key with a default that their release has. */
 function isPrinted(fields: BlockKeys, block: Values, sink: Sink): boolean {
   const valued = Object.keys(fields).filter((name) => typeof (block[name] ?? {}) !== 'object');
-  return sink.chosen(block).length > 1 && valued.every((name) => sink.member(block, name) !== undefined);
+  const isSpeltOut = (name: string): boolean => fields[name].doc.isAddition ?? sink.member(block, name) !== undefined;
+  return sink.chosen(block).length > 1 && valued.every(isSpeltOut);
 }
 
 function report(block: Values, name: string, unmet: Condition, inner: readonly string[], sink: Sink): void {

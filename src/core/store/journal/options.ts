@@ -16,7 +16,7 @@ export interface JournalOptions {
   /** sync = ack: the longest that a commit is put off for holds that allow it. Absent = 0. */
   readonly ackDelayMs?: number;
   /** sync = ack: the least time between two commits, unless much waits. Absent = 0. */
-  readonly commitGapMs?: number | null;
+  readonly commitGapMs?: number;
   /** Bytes of the database at which QoS > 0 messages for durable sessions are refused; 0 = no limit. */
   readonly maxSize: number;
   /** start: set a damaged file aside and start empty; stop: load() throws. */

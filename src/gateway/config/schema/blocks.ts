@@ -92,6 +92,11 @@ export function needRestart<F extends BlockKeys>(fields: F): F {
   return Object.fromEntries(marked) as F;
 }
 
+/** The key, as one that its block has got after a release. */
+export function addition<K extends Key<unknown>>(key: K): K {
+  return { ...key, doc: { ...key.doc, isAddition: true } };
+}
+
 /** The key, with its part in who gets in. */
 export function withAccess<K extends Key<unknown>>(access: KeyAccess, key: K): K {
   return { ...key, doc: { ...key.doc, access } };

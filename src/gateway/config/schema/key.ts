@@ -52,6 +52,8 @@ export interface KeyDoc {
   readonly counts?: 'Ms' | 'Seconds' | 'PerSecond';
   /** A change requires a restart. */
   readonly restart?: boolean;
+  /** Its block is older, so the files that earlier releases have printed spell the block out without it. */
+  readonly isAddition?: true;
   readonly secret?: boolean;
   /** A path, a host name or Base64: spaces around it come from pasting, so forms remove them. */
   readonly trim?: boolean;

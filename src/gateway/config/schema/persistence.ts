@@ -4,7 +4,7 @@
 import { parsePostgresUrl } from '../../../core/base/net/postgres-url.ts';
 import { maskUrl } from '../../../core/base/net/url.ts';
 import { STORE_LOCATION } from './access.ts';
-import { block, withAccess } from './blocks.ts';
+import { addition, block, withAccess } from './blocks.ts';
 import { duration, flag, masked, size, text, word } from './keys.ts';
 import { ALWAYS, demanding, is, isSet, isUnset, WITH_STORE } from './when.ts';
 
@@ -102,18 +102,18 @@ export const PERSISTENCE = block(
         'loses up to this much time in each burst. 0 = commit at once.',
       when: is('sync', 'ack'),
     }),
-    commit_gap: duration({
-      // With a default, the block of an earlier reference file would no longer pass for a copy: see config/effects.ts.
-      default: null,
-      example: '100ms',
-      unit: 'ms',
-      max: 1000,
-      restart: true,
-      text:
-        'With sync = ack: the least time between two commits, which spares flash memory if many devices wait for ' +
-        'each acknowledgement. Such a device can then send only one message in this time. Absent = none.',
-      when: is('sync', 'ack'),
-    }),
+    commit_gap: addition(
+      duration({
+        default: '0',
+        unit: 'ms',
+        max: 1000,
+        restart: true,
+        text:
+          'With sync = ack: the least time between two commits, which spares flash memory if many devices wait for ' +
+          'each acknowledgement. Such a device can then send only one message in this time. 0 = none.',
+        when: is('sync', 'ack'),
+      }),
+    ),
     interval: duration({
       default: '100ms',
       unit: 'ms',

@@ -216,8 +216,8 @@ export const BROKER_KEYS: Readonly<Record<string, string>> = {
   'How long a standby waits for a silent owner before it takes over.': '所有者无响应多久之后由备用网关接管。',
   'With sync = ack: the longest that an acknowledgement waits for the receivers or for a shared commit, which spares flash memory. Deliveries are not delayed. A publisher that waits for each acknowledgement loses up to this much time in each burst. 0 = commit at once.':
     'sync = ack 时：确认等待接收方或共享提交的最长时间，可减少闪存磨损。投递不会被延迟。逐条等待确认的发布者，每次连续发送最多因此多花这么长时间。0 = 立即提交。',
-  'With sync = ack: the least time between two commits, which spares flash memory if many devices wait for each acknowledgement. Such a device can then send only one message in this time. Absent = none.':
-    'sync = ack 时：两次提交之间的最短时间；许多设备逐条等待确认时，可减少闪存磨损。这样的设备在这段时间内只能发送一条消息。未设置 = 不限。',
+  'With sync = ack: the least time between two commits, which spares flash memory if many devices wait for each acknowledgement. Such a device can then send only one message in this time. 0 = none.':
+    'sync = ack 时：两次提交之间的最短时间；许多设备逐条等待确认时，可减少闪存磨损。这样的设备在这段时间内只能发送一条消息。0 = 不限。',
   'Interval for sync = interval.': 'sync = interval 时的间隔。',
   'Maximum size of the database; beyond it, QoS 1 and 2 publishes to persistent sessions are refused. 0 = no limit.':
     '数据库的最大大小；超出后，拒绝向持久会话的 QoS 1 和 2 发布。0 = 不限。',
