@@ -68,12 +68,39 @@ export function withTag(row: string, tag: typeof TOPIC_TAG | typeof KEY_TAG, tex
   return `${row.slice(0, -1)},"${tag}":${writeJson(text)}}`;
 }
 
-/** The value of SPREAD. */
-export function writeRowFields(fields: Iterable<readonly [unknown, unknown]>): string {
+/** A member as it was written. `name` differs from its column only within SPREAD. */
+export interface RowMember {
+  readonly column: string;
+  readonly name: string;
+  readonly json: string;
+}
+
+/**
+ * The value of SPREAD.
+ * @param written gets its members, unless this throws
+ */
+export function writeRowFields(
+  fields: Iterable<readonly [unknown, unknown]>,
+  written: RowMember[] | null = null,
+): string {
+  const members: RowMember[] = [];
   let json = '';
-  for (const [name, value] of fields)
-    json += `${json === '' ? '' : ','}${writeJson(String(name))}:${writeRowValue(value)}`;
+  for (const [key, value] of fields) {
+    const [name, member] = [String(key), writeRowValue(value)];
+    if (written !== null) members.push({ column: SPREAD, name, json: member });
+    json += `${json === '' ? '' : ','}${writeJson(name)}:${member}`;
+  }
+  for (const member of members) written?.push(member);
   return `{${json}}`;
+}
+
+export function isNullMember(json: string): boolean {
+  return json === 'null' || json === MISSING_MEMBER;
+}
+
+/** Whether writeRowTime() has made the member of the rule's clock. */
+export function isNowMember(json: string): boolean {
+  return json.endsWith(',"now":true}');
 }
 
 /**

@@ -4,8 +4,7 @@
 // A new tag starts a new series, so items that lose nothing in one point must get none. The expressions alone cannot
 // tell that, so the rows of each message decide.
 
-import { KEY_TAG, parseRow, readRowValue, SPREAD, splitRow, TIME, withTag } from '../../core/base/row.ts';
-import { writeJson } from '../../core/base/text/json.ts';
+import { isNowMember, isNullMember, KEY_TAG, type RowMember, SPREAD, TIME, withTag } from '../../core/base/row.ts';
 import type { CompiledRule } from './compiler.ts';
 import type { Expression } from './expression.ts';
 import type { ItemOutcome, ItemResult } from './split.ts';
@@ -37,13 +36,13 @@ export class ItemTags {
     const shapes = new Set<string>();
     for (const item of items) {
       const fields = item.outcome === 'passed' ? this.fieldsOf(item) : [];
-      for (const [name, json] of fields) {
+      for (const { name, json } of fields) {
         if ((values.get(name) ?? json) !== json) return true;
         values.set(name, json);
       }
       // Items in the very same columns are separate readings, whose series must have no gap where they are equal.
       if (fields.length === 0 || this.columns.includes(SPREAD)) continue;
-      const shape = JSON.stringify(fields.map(([name]) => name));
+      const shape = JSON.stringify(fields.map(({ name }) => name));
       if (shapes.has(shape)) return true;
       shapes.add(shape);
     }
@@ -51,16 +50,10 @@ export class ItemTags {
   }
 
   /** The fields that the item gives a value. None if it has no time, since its arrival then tells it apart. */
-  private fieldsOf(item: ItemResult): (readonly [name: string, json: string])[] {
-    const [written, spread = {}] = splitRow(parseRow(rowOf(item)));
-    const time = Object.entries(written).find(([name]) => name.toLowerCase() === TIME)?.[1] ?? null;
-    if (readRowValue(time) === null || Object(time).now === true) return [];
-    const members = this.columns.flatMap((name) =>
-      name === SPREAD ? Object.entries(spread) : [[name, written[name]]],
-    );
-    return members.flatMap(([name, member]) =>
-      readRowValue(member) === null ? [] : [[String(name), writeJson(member)] as const],
-    );
+  private fieldsOf({ members }: ItemResult): RowMember[] {
+    const time = members?.find(({ column }) => column.toLowerCase() === TIME)?.json;
+    if (!members || time === undefined || isNullMember(time) || isNowMember(time)) return [];
+    return members.filter(({ column, json }) => this.columns.includes(column) && !isNullMember(json));
   }
 }
 

@@ -1,6 +1,7 @@
 // Applies a rule to one message: gives a result or a failure for the whole of it, or with `each` for each item, in
 // order. Pure, like transform.ts, so a real message and the question whether the store has room get the same answer.
 
+import type { RowMember } from '../../core/base/row.ts';
 import type { Origin } from '../../core/mqtt/message.ts';
 import type { Qos } from '../../core/mqtt/packet.ts';
 import { type Properties, propertiesMemory } from '../../core/mqtt/property.ts';
@@ -20,6 +21,8 @@ export interface ItemResult extends ResultContent {
   readonly key: string | null;
   readonly changed: ChangedValue | null;
   readonly nulls: NullFields | null;
+  /** As in Transform. */
+  readonly members?: readonly RowMember[] | null;
 }
 
 export interface ItemFailure {
@@ -128,14 +131,14 @@ function outcomesOf(
       outcomes.push({ outcome, key, error, observed: isKnown ? { state: stateAt(key), value } : undefined });
       continue;
     }
-    const { topic, bytes: payload } = transform;
+    const { topic, bytes: payload, members } = transform;
     // Each result repeats the properties, and perhaps the topic or a part of the payload.
     count.bytes += topic.length + payload.length + propertyBytes;
     if (count.bytes > MOST_BYTES)
       return whole('error', `each: the results have more than ${MOST_BYTES >> 20} MB`, true);
     const state = isPaced ? stateAt(key) : input.topic;
     const properties = (byFormat[transform.format] ??= described(input.properties, transform.format));
-    outcomes.push({ outcome, key, state, topic, payload, properties, changed, nulls: transform.nulls() });
+    outcomes.push({ outcome, key, state, topic, payload, properties, changed, nulls: transform.nulls(), members });
   }
   return outcomes;
 }

@@ -6,6 +6,7 @@ import { BoundedCache } from '../../core/base/collections/bounded.ts';
 import {
   asSent,
   MISSING_MEMBER,
+  type RowMember,
   SPREAD,
   TIME,
   writeFailedRow,
@@ -93,6 +94,8 @@ export class Transform {
   start = 0;
   end = 0;
   format: ResultFormat = 'input';
+  /** The members of the last row, if that is of an item. */
+  members: RowMember[] | null = null;
   /** The message of the last run() that returned `error`. */
   error = '';
   /** With `error`: the message is too large or broken, so it is unknown what the rule would make of it. */
@@ -524,6 +527,7 @@ export class Transform {
   private buildRow(): 'passed' {
     const { rule, keys, failedColumns } = this;
     failedColumns.length = 0;
+    this.members = rule.each === null ? null : [];
     this.format = 'json';
     let json = '{';
     for (let i = 0; i < rule.set.length; i++) {
@@ -543,6 +547,7 @@ export class Transform {
         if (!rule.options.lenient) failedColumns.push(name);
         this.error = `set.${name}: ${this.explained(textOf(error))}`;
       }
+      if (name !== SPREAD) this.members?.push({ column: name, name, json: member });
       json += (i > 0 ? ',' : '') + keys[i] + member;
     }
     this.write(`${json}}`);
@@ -550,7 +555,7 @@ export class Transform {
   }
 
   private memberOf(column: string, expression: Expression, value: unknown): string {
-    if (column === SPREAD) return writeRowFields(fieldsOf(value));
+    if (column === SPREAD) return writeRowFields(fieldsOf(value), this.members);
     if (value instanceof Date && column.toLowerCase() === TIME) {
       const isNow = value === this.scope.now;
       if (isNow || expression.paths.some(([name]) => name !== 'now')) return writeRowTime(value, isNow);
