@@ -1,4 +1,4 @@
-// The table "Who can make a publisher wait" of docs/delivery/promises.md, for NNG peers whose machine is away.
+// The table "Who can make a publisher wait" of docs/reference/exceptions.md, for NNG peers whose machine is away.
 import { describe, expect, test } from 'vitest';
 import { bridgeOf, SENDING, SPOOL, upTo } from './placed-bridge.ts';
 

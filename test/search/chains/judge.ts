@@ -8,7 +8,7 @@
 //   gaps       a hub reports as many messages missing as a queue has dropped
 //   held up    no absent receiver stops the source's other topics (site.ts)
 //   rights     nobody publishes beyond the rights of the first publisher
-// The player excuses single messages, each time by an exception of docs/delivery/promises.md.
+// The player excuses single messages, each time by an exception of docs/reference/exceptions.md.
 import type { Copy, Outgoing } from '../model/flows/device.ts';
 import { type ChainEnd, conflaters, gatewayAfter, isHop } from './chain.ts';
 import { isPicture, lossesAt, nameOf } from './losses.ts';

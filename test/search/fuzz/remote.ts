@@ -3,7 +3,7 @@
 // that it does not have. Invariants: the limits of each CONNACK are kept; once the remote behaves, every message has
 // been acknowledged by it or is counted as dropped, and the spool is empty. The only exceptions are messages
 // that were written at QoS 0 to a connection that then closed. A message is dropped only if it is too large, was
-// refused, or has ended as many connections on its own as docs/delivery/queues.md allows for a dead letter.
+// refused, or has ended as many connections on its own as queue-details.md allows for a dead letter.
 import assert from 'node:assert/strict';
 import { parser } from 'mqtt-packet';
 import type { AckPacket } from '../../../src/core/mqtt/packet.ts';

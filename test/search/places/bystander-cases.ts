@@ -63,7 +63,7 @@ export function mayBeLate({ dials, overflow, keeps, event }: BystanderCase): boo
   return dials === 'gateway' && event === 'outage and restart' && keeps === 'no spool' && overflow !== 'block';
 }
 
-/** The table "Who can make a publisher wait" of docs/delivery/promises.md. No queue gets full here. */
+/** The table "Who can make a publisher wait" of docs/reference/exceptions.md. No queue gets full here. */
 export function mayMakeWait(one: BystanderCase): boolean {
   const hasNoPeer = one.peers === 'one peer' && (!writesThrough(one) || one.event === 'outage and restart');
   return one.qos > 0 && one.overflow === 'block' && one.keeps === 'no spool' && hasNoPeer;

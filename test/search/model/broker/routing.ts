@@ -109,7 +109,7 @@ export function offerToMembers(model: Model, offer: Offer): void {
   model.offers.push(offer);
 }
 
-/** Offers a message again that a member has given up. Source: "Shared subscriptions" in queues.md. */
+/** Offers a message again that a member has given up. Source: "Shared subscriptions" in queue-details.md. */
 export function handOver(model: Model, offer: Offer): void {
   const members = [...model.sessions.values()].filter((one) => one.subscriptions.has(offer.filter));
   const busy = members.some(mayWait);

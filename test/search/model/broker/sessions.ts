@@ -102,7 +102,7 @@ function leave(model: Model, session: Session): void {
   session.endsMs = model.nowMs + session.expiryMs;
 }
 
-/** A device that returns after a crash is known by its client id or its will. Source: store.md. */
+/** A device that returns after a crash is known by its client id or its will. Source: store-details.md. */
 function settleOrphan(model: Model, arrived: Session): void {
   const keyOf = ({ will }: Session): string | undefined => {
     const message = will?.at(0);
