@@ -128,6 +128,30 @@ test('once its stored messages have left, a slow worker gets no more room for li
   expect(broker.queues.find('nng:push:w')?.bytes).toBeLessThan(3_000_000);
 });
 
+test('a second worker that joins leaves the pile behind the stored messages its room', async () => {
+  const site = await started(confOf('push', 'bridges.nng.push.w.send_buffer = 64KB'));
+  const { bound, broker, bridges, metrics } = site.gateway;
+  const camera = broker.attach({ clientId: 'c', username: null, kind: 'api', bridge: null, trusted: true });
+  const film = (text: string): unknown => camera.publish('in/b', Buffer.from(text.padEnd(2000)), 0, 2000, 0, false);
+  const pullers = [new Puller(`${site.folder}/w`), new Puller(`${site.folder}/w`)];
+  const join = async (count: number): Promise<void> => {
+    const puller = pullers[count - 1];
+    onTestFinished(() => puller.close());
+    puller.dial();
+    await until(() => puller.isConnected && bridges.list()[0].peers.length === count);
+    puller.pace = 'hung';
+  };
+  await publishAll(bound[0].port, 'in/a', ['0']);
+  await join(1);
+  numbers(3000, 1).forEach(film);
+  await until(() => bridges.list()[0].waiting?.spooled === 0);
+  await join(2);
+  film('3001');
+  expect(metrics.drops.count('overflow')).toBe(0);
+  for (const puller of pullers) puller.pace = 'quick';
+  await untilCount(() => pullers[0].got.length + pullers[1].got.length, 3002);
+});
+
 test('beyond its spare room it drops pictures and no alarms, and makes no device wait', async () => {
   const site = await started(confOf('push', 'persistence.max_size = 24MB'));
   const { bound, metrics } = site.gateway;

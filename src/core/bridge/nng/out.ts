@@ -146,7 +146,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
 
   peerUp(pipe: PipeView | null): void {
     this.policy();
-    if (this.options.type !== 'pub') this.allowance.begin(this.queue.depth - this.transients.count);
+    if (this.options.type !== 'pub') this.allowance.begin(this.queue, this.queue.depth - this.transients.count);
     // The peers of a push share the messages, so they get the retained ones only once.
     if (pipe !== null && (this.options.type !== 'push' || !this.greeted)) this.beginRetained(pipe);
     this.sender.peerUp(pipe);

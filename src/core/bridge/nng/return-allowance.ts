@@ -9,9 +9,10 @@ export class ReturnAllowance {
   /** How many of the stored messages that waited at the return are left. */
   private ahead = 0;
 
-  begin(stored: number): void {
+  /** A peer has connected. Without stored messages it gets no room, but a pile that still drains keeps what it has. */
+  begin(queue: Pick<Queue, 'bytes'>, stored: number): void {
     this.ahead = stored;
-    this.bytes = stored > 0 ? Number.POSITIVE_INFINITY : 0;
+    this.bytes = stored > 0 ? Number.POSITIVE_INFINITY : Math.min(this.bytes, queue.bytes);
   }
 
   delivered(queue: Pick<Queue, 'length' | 'bytes'>, wasStored: boolean): void {
