@@ -15,6 +15,7 @@ export type {
   OnRequest,
   Overflow,
   PipeView,
+  ReadingWait,
   Receipt,
   ReplyHandler,
   RequestEnd,
