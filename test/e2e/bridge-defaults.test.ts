@@ -72,7 +72,7 @@ const PEERS: readonly Peer[] = [
 
 /** What a box retains over 3.1.1 after an update, a plain command, another update and a clearing; "-" is nothing. */
 const UPDATED = '2 reboot 3 -';
-/** The same for the remotes that accept the bridge bit. */
+/** The same with a written `proto_ver = 4`, for the remotes that accept the bridge bit. */
 const OLDER_COPIES: Readonly<Record<string, string>> = {
   'our hub': '2 - 3 -',
   aedes: '- - - -',
@@ -133,7 +133,7 @@ for (const [column, { name, installed, version, hasQos2, start }] of PEERS.entri
 
     const older = OLDER_COPIES[name] ?? UPDATED;
     test.each([
-      ['', '', version === 5 ? '2 2 3 -' : older],
+      ['', '', version === 5 ? '2 2 3 -' : UPDATED],
       ['proto_ver = 4', '', older],
       ['proto_ver = 4', 'retain = true', UPDATED],
     ])('with %j and the rule %j, later subscribers get %j in turn', async (key, rule, right) => {

@@ -238,8 +238,8 @@ const COPY_STEPS = [plain('reboot'), value('manual'), value(''), value('auto'), 
 const STRIPPED = 'reboot manual - auto -';
 const MAKES = [
   { name: 'mosquitto', make: MOSQUITTO, copies: 'first manual - auto auto' },
-  { name: 'an older mosquitto', make: { ...MOSQUITTO, five: 0x84 }, copies: '- manual - auto -' },
-  { name: 'an older NanoMQ', make: NANOMQ_OLD, copies: '- - - - -' },
+  { name: 'an older mosquitto', make: { ...MOSQUITTO, five: 0x84 }, copies: STRIPPED },
+  { name: 'an older NanoMQ', make: NANOMQ_OLD, copies: STRIPPED },
   { name: 'NATS', make: NATS, copies: STRIPPED },
   { name: 'ActiveMQ', make: ACTIVEMQ, copies: STRIPPED },
 ];

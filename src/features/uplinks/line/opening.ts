@@ -165,7 +165,7 @@ function accepted(state: OpeningState, present: boolean, isOurs: boolean, nowMs:
 }
 
 function termsOf(state: OpeningState, isResumed: boolean): Terms {
-  const { noLocalV4, preset } = state.options;
+  const { noLocalV4, preset, protoVer } = state.options;
   const { version, bridgeBit, cleanStart } = state.forms[state.index];
   const isFive = version === 5;
   return {
@@ -173,7 +173,7 @@ function termsOf(state: OpeningState, isResumed: boolean): Terms {
     keepsSession: !cleanStart,
     carriesProperties: isFive,
     reportsRefusals: isFive,
-    retainFlag: isFive ? 'exact' : bridgeBit ? 'unknown' : 'stripped',
+    retainFlag: isFive ? 'exact' : bridgeBit && protoVer !== null ? 'unknown' : 'stripped',
     echoes: bridgeBit ? 'unknown' : !isFive && noLocalV4 ? 'expected' : 'never',
     // mosquitto takes the bridge bit, so a remote that does not is another broker.
     mayDiscard: bridgeBit || (!noLocalV4 && preset === 'none'),

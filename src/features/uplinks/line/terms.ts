@@ -10,7 +10,10 @@ export interface Terms {
   readonly carriesProperties: boolean;
   /** The remote says when it refuses a message. Otherwise it acknowledges it, stays silent or closes the connection. */
   readonly reportsRefusals: boolean;
-  /** Whether a live message keeps RETAIN. The bridge bit leaves that open: NanoMQ takes it, and strips the flag. */
+  /**
+   * Whether a live message keeps RETAIN. A remote without MQTT 5 is read as 3.1.1 prescribes, even if it accepts
+   * the bridge bit, as aedes does. With a written version, the bit leaves it open: mosquitto keeps the flag.
+   */
   readonly retainFlag: 'exact' | 'stripped' | 'unknown';
   /** Whether the remote may send the bridge's own messages back against its wish. If unknown, the bridge tests that. */
   readonly echoes: 'never' | 'expected' | 'unknown';
