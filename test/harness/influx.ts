@@ -84,6 +84,11 @@ export class TestInflux extends LineServer {
     return `${this.origin.replace('//', '//writer:s3cret@')}/write?db=plant`;
   }
 
+  /** With a user who may also read. */
+  get readerUrl(): string {
+    return `${this.origin.replace('//', `//${ADMIN.u}:${ADMIN.p}@`)}/write?db=plant`;
+  }
+
   protected get command(): readonly string[] {
     return [INFLUXD, '-config', 'influx.conf'];
   }

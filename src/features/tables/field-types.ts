@@ -2,9 +2,10 @@
 // the types again in each shard. So the first value decides here, until the field's expression changes or the server
 // names another type. A value that does not fit goes into a field beside it.
 //
-// In a new shard the server takes any type, and queries then hide the field's earlier values. So no value of a device
-// may change a type. Only the rules can: if they give a column nothing but numbers, as double() does, a number *tries*
-// its field in every batch. Once the server takes the batch, the field is a float.
+// In a new shard the server takes any type, and queries then hide the field's earlier values. So a number *tries* a
+// field of another type only if the server lists no such field, or if the rules give the column nothing but numbers,
+// as double() does. Once the server takes the batch, the field is a float. That list also says whether a field that is
+// not known here holds numbers. It is asked for at most once in a batch, and only if a value depends on it.
 //
 //   table  FIELDS_TABLE and the name of the table
 //   key    the name of the field
@@ -25,6 +26,9 @@ const TYPES = ['float', 'integer', 'unsigned', 'boolean', 'string'] as const;
 export type FieldType = (typeof TYPES)[number];
 
 export type FieldValue = number | bigint | boolean | string;
+
+/** The types of each field, of which different shards may have several. */
+export type FieldList = ReadonlyMap<string, readonly FieldType[]>;
 
 export interface FieldMemory {
   readonly state: StateTables;
@@ -60,6 +64,8 @@ export class FieldTypes {
   private readonly tried = new Map<string, KnownField>();
   /** The requests of this batch that were rejected while numbers tried their fields. */
   private failedTrials = 0;
+  /** The fields that the server has listed in this batch; null if it does not say. */
+  private listed: FieldList | null | 'unasked' | 'wanted' = 'unasked';
 
   /** @param measurement says where the points go, so that the types of another place are forgotten */
   constructor(table: string, measurement: string, memory: FieldMemory | null) {
@@ -77,7 +83,17 @@ export class FieldTypes {
     return this.rules?.some(({ withFields }) => withFields !== undefined) === true;
   }
 
+  /** Whether a value depends on the server's list. Until answer(), the fields given out mean nothing. */
+  get hasQuestion(): boolean {
+    return this.listed === 'wanted';
+  }
+
+  answer(listed: FieldList | null): void {
+    this.listed = listed;
+  }
+
   beginBatch(): void {
+    this.listed = 'unasked';
     this.tried.clear();
     this.failedTrials = 0;
     this.learned.clear();
@@ -106,6 +122,12 @@ export class FieldTypes {
     return this.fields.get(field)?.type;
   }
 
+  holdsNumbers(field: string): boolean {
+    const known = this.typeOf(field);
+    const types = known === undefined ? (this.listedTypes(field) ?? []) : [known];
+    return types.some((type) => type !== 'string' && type !== 'boolean');
+  }
+
   /**
    * @param taken the other names in the point
    * @param mayAdd false: the result is null if the value needs a new field
@@ -117,8 +139,9 @@ export class FieldTypes {
       if (!mayAdd && !this.fields.has(name)) return null;
       const field = this.fields.get(name) ?? this.remember(knownField(name, FIRST_TYPES[sort], column));
       if (fits(value, field.type) && !this.contested.has(name)) return field;
-      const mayTry = sort === 'number' && name === column && this.numbers.has(column);
-      if (!mayTry || this.learned.has(name) || this.failedTrials >= MAX_FAILED_TRIALS) continue;
+      const mayTry = sort === 'number' && name === column && !this.learned.has(name);
+      if (!mayTry || this.failedTrials >= MAX_FAILED_TRIALS) continue;
+      if (!this.numbers.has(column) && this.listedTypes(name)?.length !== 0) continue;
       const float = this.tried.get(name) ?? knownField(name, 'float', column);
       this.tried.set(name, float);
       return float;
@@ -142,6 +165,12 @@ export class FieldTypes {
     return true;
   }
 
+  /** null if that is not known. */
+  private listedTypes(field: string): readonly FieldType[] | null {
+    if (this.listed === 'unasked') this.listed = 'wanted';
+    return this.listed === 'wanted' || this.listed === null ? null : (this.listed.get(field) ?? []);
+  }
+
   private learn(name: string, type: FieldType): boolean {
     const field = this.fields.get(name);
     if (field === undefined || this.contested.has(name) || (field.type === type && !this.tried.has(name))) return false;
@@ -151,6 +180,7 @@ export class FieldTypes {
   }
 
   private remember(field: KnownField): KnownField {
+    if (this.hasQuestion) return field;
     const { name, type, column } = field;
     this.fields.set(name, field);
     this.memory?.state.put(this.table, name, JSON.stringify([type, column, this.digestOf(column)]));

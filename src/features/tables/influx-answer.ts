@@ -1,8 +1,8 @@
-// Reads what InfluxDB says about a write that it has not accepted whole. Pure.
+// Reads what InfluxDB says about a write that it has not accepted whole, and about its fields. Pure.
 // Source: https://docs.influxdata.com/influxdb/v2/write-data/troubleshoot/, and the same page of version 3.
 import { cutText } from '../../core/base/text/cut.ts';
 import { isRecord, parseJson } from '../../core/base/text/json.ts';
-import type { FieldType } from './field-types.ts';
+import type { FieldList, FieldType } from './field-types.ts';
 
 /** An answer may quote a whole line, with the reason behind it. */
 const ANSWER_CHARACTERS = 240;
@@ -80,6 +80,19 @@ export class InfluxAnswer {
     );
     return new Map(entries.every(([i]) => i in lines) ? entries : []);
   }
+}
+
+/** Reads the answer to SHOW FIELD KEYS; null if it is none. VictoriaMetrics, which has no types, lists no field. */
+export function listedFields(body: Buffer): FieldList | null {
+  const json = parseJson(body.toString());
+  const result: unknown = isRecord(json) && Array.isArray(json.results) ? json.results[0] : null;
+  if (!isRecord(result) || result.error !== undefined) return null;
+  const fields = new Map<string, FieldType[]>();
+  for (const row of (Array.isArray(result.series) ? result.series : []).flatMap((one) => one?.values ?? [])) {
+    const type = TYPES.get(row?.[1]);
+    if (type !== undefined) fields.set(row[0], [...(fields.get(row[0]) ?? []), type]);
+  }
+  return fields;
 }
 
 /** The indexes of the lines, in the order of their times. */

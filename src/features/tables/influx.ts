@@ -8,7 +8,7 @@
 import type { Clock } from '../../core/base/clock.ts';
 import { remember } from '../../core/base/collections/bounded.ts';
 import { errorText } from '../../core/base/errors.ts';
-import { withPrecision } from '../../core/base/net/influx-url.ts';
+import { queryPath, withPrecision } from '../../core/base/net/influx-url.ts';
 import { credentialsOf } from '../../core/base/net/url.ts';
 import { readRegularFile } from '../../core/base/system/regular-file.ts';
 import { decodeSecret } from '../../core/base/text/user-text.ts';
@@ -17,8 +17,8 @@ import { retryAfterMs } from '../../core/outbound/retry.ts';
 import type { TableConfig } from '../../gateway/config/config.ts';
 import type { ParsedRow } from './binder.ts';
 import { SERVER_LIMITS, type ServerSettings } from './database.ts';
-import { type FieldMemory, FieldTypes } from './field-types.ts';
-import { InfluxAnswer } from './influx-answer.ts';
+import { type FieldList, type FieldMemory, FieldTypes } from './field-types.ts';
+import { InfluxAnswer, listedFields } from './influx-answer.ts';
 import { LineEncoder } from './line-protocol.ts';
 import { Notices } from './notices.ts';
 import { NOTHING_DONE, parseRowAt, type RowBatch, type RowWriter, unavailable, type WriteOutcome } from './writer.ts';
@@ -35,6 +35,8 @@ const REJECTIONS: readonly unknown[] = [BAD_REQUEST, 413, 422];
 const ABOUT_POINTS = /partial write|pars(?:e|ing)|line protocol|conflict/i;
 /** Bytes a millisecond. A large row on a slow line must not pass for a server that hangs. */
 const SLOW_LINE = 32;
+/** Tens of thousands of fields. */
+const MAX_LIST_BYTES = 1024 * 1024;
 
 export class InfluxWriter implements RowWriter {
   readonly batchRows = BATCH_POINTS;
@@ -99,6 +101,10 @@ export class InfluxWriter implements RowWriter {
     types.beginBatch();
     for (;;) {
       const { lines, indexes, skipped } = this.encode(batch, refused);
+      if (types.hasQuestion) {
+        types.answer(await this.listFields());
+        continue;
+      }
       const result = lines.length === 0 ? null : await this.post([...lines, ''].join('\n'));
       if (result !== null && !isAccepted(result)) {
         for (const [i, jobId] of mayHaveWritten(result) ? batch.jobIds.entries() : [])
@@ -135,8 +141,18 @@ export class InfluxWriter implements RowWriter {
       } catch (error) {
         refused.set(i, errorText(error));
       }
+      if (this.types.hasQuestion) break;
     }
     return encoded;
+  }
+
+  /** null if the server does not say, as for a user who may only write. */
+  private async listFields(): Promise<FieldList | null> {
+    const path = queryPath(this.settings.url, `SHOW FIELD KEYS FROM ${JSON.stringify(this.settings.table)}`);
+    const { connectMs: connectTimeoutMs, answerMs: timeoutMs } = SERVER_LIMITS;
+    const call = { path, timeoutMs, connectTimeoutMs, read: MAX_LIST_BYTES, idempotent: true };
+    const { status, body } = await this.http().send({ method: 'GET', ...call });
+    return status === 200 ? listedFields(body) : null;
   }
 
   private asFirstSent(row: ParsedRow): ParsedRow {

@@ -112,10 +112,14 @@ export class LineEncoder {
     mayAdd: boolean,
   ): boolean {
     const { types, notices } = this;
+    const isNewText = typeof value === 'string' && types.typeOf(column) === undefined;
     const field = types.fieldFor(column, value, names, mayAdd);
+    // The batch is encoded again once the server has answered.
+    if (types.hasQuestion) return true;
     if (field === null) return false;
     const { name, type, prefix } = field;
     if (name !== column) notices.once('TAB-BESIDE', { column, field: name });
+    if (isNewText && !types.isText(column) && numberIn(value) !== null) notices.once('TAB-QUOTED', { column });
     if (type === 'float' && typeof value === 'bigint' && !isDouble(value)) notices.once('TAB-ROUNDED', { column });
     fields.push(prefix + literalOf(value, type));
     return true;
@@ -124,16 +128,16 @@ export class LineEncoder {
   /** null if the point has no such field. */
   private valueOf({ names, values, sorts }: ParsedRow, i: number): FieldValue | null {
     const given = values[i];
-    // A field of text takes any text as it is, even "none" or "1.10". But those must not make a field one of text:
-    // the server may hold numbers in it, in a shard that no answer tells of, and real numbers may follow.
-    const holdsText = typeof given === 'string' && this.types.typeOf(names[i]) === 'string';
-    if (given === null || (sorts[i] === 'null' && !holdsText)) return null;
+    const type = typeof given === 'string' ? this.types.typeOf(names[i]) : undefined;
+    // A field of text takes a word such as "none" as it is. But that word must not make a field one of text.
+    if (given === null || (sorts[i] === 'null' && type !== 'string')) return null;
     if (typeof given === 'boolean') return given;
     if (typeof given === 'number' || typeof given === 'bigint') return Number.isFinite(Number(given)) ? given : null;
     const text = plainText(given);
-    const number = typeof given === 'string' && !holdsText && !this.types.isText(names[i]) ? numberIn(text) : null;
-    if (number !== null && String(number) !== text) this.notices.once('TAB-QUOTED', { column: names[i] });
-    return number ?? text;
+    // Text that looks like a number may be an id or a colour, unless its field says otherwise.
+    const number =
+      typeof given === 'string' && type !== 'string' && !this.types.isText(names[i]) ? numberIn(text) : null;
+    return number !== null && this.types.holdsNumbers(names[i]) ? number : text;
   }
 
   private shapeOf(names: readonly string[]): LineShape {

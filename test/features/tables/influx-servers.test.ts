@@ -57,6 +57,8 @@ describe.skipIf(!hasInflux)('a table (needs influxd)', () => {
     influx = await TestInflux.start();
   });
   afterAll(() => influx?.stop());
+  const useAsReader = (table: string, set: string) =>
+    bench.use(tableConf(table, `url = "${influx.readerUrl}", tags = []`, set));
   const use = (table: string, set?: string, keys = 'tags = []') =>
     bench.use(tableConf(table, `url = "${influx.url}", ${keys}`, set));
   const stored = async (table: string): Promise<number[]> =>
@@ -73,7 +75,7 @@ describe.skipIf(!hasInflux)('a table (needs influxd)', () => {
     await send('spread', [{ n: 1, E: { P: 1.5, on: true }, E_P: '8', none: null, ...awkward }]);
     expect(await pointsOf('spread')).toEqual([
       {
-        ...{ id: 'd', n: 2, E_P: 1.5, E_on: true, E_P_field: 8, Time_field: 'noon', time_field2: 1, time_field: 2 },
+        ...{ id: 'd', n: 2, E_P: 1.5, E_on: true, E_P_field: '8', Time_field: 'noon', time_field2: 1, time_field: 2 },
         ...{ id_field: 3, field_field: 4, field: 5, a___: 6, 'x y,z=': 7 },
       },
     ]);
@@ -200,8 +202,8 @@ describe.skipIf(!hasInflux)('a table (needs influxd)', () => {
     ['erring', ['error', 5, 6], [{ v: 'error' }, { v_number: 5 }, { v_number: 6 }]],
     ['versions', ['1.9.3', '1.10', '007'], [{ v: '1.9.3' }, { v: '1.10' }, { v: '007' }]],
     ['quoted', [4, 5, '5.0', 'unknown', 'off'], [{ v: 4 }, { v: 5 }, { v: 5 }, { v_text: 'off' }]],
-    ['colours', ['FF0000', '004400', '45E100'], [{ v: 'FF0000' }, { v: '004400' }, { v: '45E100' }]],
-    ['mixed', ['21.50', 22, '23'], [{ v: 21.5 }, { v: 22 }, { v: 23 }]],
+    ['colours', ['004400', '45E100', '1.10'], [{ v: '004400' }, { v: '45E100' }, { v: '1.10' }]],
+    ['stray', ['1.9', 2, '1.10'], [{ v: '1.9' }, { v_number: 2 }, { v: '1.10' }]],
     ['modes', ['none', 'boost', 'none', ''], [{ v: 'boost' }, { v: 'none' }, { v: '' }]],
   ])('writes the values of %s: %j', async (table, values, points) => {
     await use(table, 'v = "payload.v"');
@@ -213,7 +215,7 @@ describe.skipIf(!hasInflux)('a table (needs influxd)', () => {
   });
 
   it('keeps text that string() has made, and overwrites no column with a field beside another', async () => {
-    await use('declared', 's = "string(payload.s)", v = "payload.v", v_text = "string(payload.s)"');
+    await use('declared', 's = "string(payload.s)", v = "payload.v", v_text = "payload.s"');
     await send('declared', [
       { s: '1.10', v: 1 },
       { s: '1.20', v: 'x' },
@@ -233,15 +235,15 @@ describe.skipIf(!hasInflux)('a table (needs influxd)', () => {
     expect(await bench.reasons('awkward')).toHaveLength(AWKWARD.filter(([, value]) => value === BROKEN).length);
   });
 
-  it('names once each field whose text loses its form as a number', async () => {
+  it('names once each field that a number in quotes has made one of text', async () => {
     await use('quoting', 'a = "payload.v", b = "double(payload.v)", c = "string(payload.v)", d = "payload.w"');
-    for (const v of ['004400', '1.10']) await send('quoting', [{ v, w: '1.5' }]);
+    for (const v of ['1.5', '2']) await send('quoting', [{ v, w: 'on' }]);
     expect(bench.logged('TAB-QUOTED', 'quoting').map(({ fields }) => fields?.column)).toEqual(['a']);
   });
 
   it('goes on with quoted numbers in a new shard, although it remembers nothing of their field', async () => {
     await write('forgotten v=20.5 1700000000000000000');
-    await use('forgotten', 'v = "payload.v", time = "payload.t"');
+    await useAsReader('forgotten', 'v = "payload.v", time = "payload.t"');
     await send('forgotten', [{ v: '21.50', t: 1_702_000_000 }]);
     expect(await fieldsOf('forgotten')).toEqual([{ v: 20.5 }, { v: 21.5 }]);
   });
@@ -283,6 +285,26 @@ describe.skipIf(!hasInflux)('a table (needs influxd)', () => {
     await use(table, 'v = "payload.v", time = "payload.t", other = "null"');
     for (const [i, v] of [0, last].entries()) await send(table, [{ v, t: t + 2e6 + i }]);
     expect(await fieldsOf(table)).toEqual([{ v: first }, { v: second }, { v_number: 0 }, { v: last }]);
+  });
+
+  it('gives numbers their field back when the measurement is dropped', async () => {
+    await useAsReader('emptied', 'v = "payload.v"');
+    for (const v of ['error', 'unavailable', 'error', 1]) await send('emptied', [{ v }]);
+    await influx.query('DROP MEASUREMENT emptied');
+    for (const v of [2, '3']) await send('emptied', [{ v }]);
+    expect(await fieldsOf('emptied')).toEqual([{ v: 2 }, { v: 3 }]);
+  });
+
+  it('keeps ids as text, and their history, for a user who may read', async () => {
+    const t = 1_700_000_000;
+    await useAsReader('ids', 'v = "payload.v", time = "payload.t"');
+    await send('ids', [
+      { v: '004400', t },
+      { v: 7, t: t + 1 },
+    ]);
+    await send('ids', [{ v: 0, t: t + 2e6 }]);
+    await send('ids', [{ v: '1.10', t: t + 2e6 + 1 }]);
+    expect(await fieldsOf('ids')).toEqual([{ v: '004400' }, { v_number: 7 }, { v_number: 0 }, { v: '1.10' }]);
   });
 
   it('gives the numbers of double() their field back when the measurement is dropped', async () => {
@@ -521,15 +543,14 @@ describe.skipIf(!hasInflux)('a table (needs influxd)', () => {
 });
 
 describe.skipIf(!hasVictoria)('a table (needs victoria-metrics)', () => {
-  it('finds the same numbers in awkward payloads, and gets those of double() after a text', async () => {
+  it('finds the same numbers in awkward payloads, and gets numbers in a field that began with text', async () => {
     const victoria = await TestVictoria.start();
     onTestFinished(() => victoria.stop());
     const url = `${victoria.origin}/write?db=plant`;
     await bench.use(awkwardConf(url) + tableConf('typeless', `url = "${url}", tags = []`, 'v = "payload.v"'));
     await sendAwkward();
-    await send('typeless', [{ v: 'error' }]);
-    await bench.use(tableConf('typeless', `url = "${url}", tags = []`, 'v = "double(payload.v)"'));
-    for (const v of [5, 6]) await send('typeless', [{ v }]);
+    await send('typeless', [{ v: 'error' }, { v: 5 }]);
+    await send('typeless', [{ v: 6 }]);
     const series = async (name: string): Promise<string[]> =>
       (await victoria.allSeries())
         .flatMap(({ metric, values }) => (metric.__name__ === name ? values.map((v) => `${metric.d} ${v}`) : []))

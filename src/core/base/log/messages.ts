@@ -136,7 +136,7 @@ export const MESSAGES = {
   'TAB-OLDER': 'a row is older than the stored row of its key, and is skipped; further cases are only counted',
   'TAB-FIELDS': 'a measurement has too many fields, so values with new names go into one field as JSON',
   'TAB-BESIDE': 'a value does not fit the type of its field in InfluxDB, so it goes into a field beside it',
-  'TAB-QUOTED': 'text such as "007" is stored as a number in InfluxDB; use string() for an id, double() for a number',
+  'TAB-QUOTED': 'a number in quotes begins a field of text in InfluxDB; use double() for a number, string() for an id',
   'TAB-CLOCK': 'the clock is not confirmed, so rows get the time that it shows',
   'TAB-READERS': 'the log of an SQLite file keeps growing',
   'TAB-KEEP': 'old rows cannot be deleted, so the table grows beyond keep or keep_rows',

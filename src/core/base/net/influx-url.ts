@@ -26,3 +26,11 @@ export function withPrecision(text: string): string {
   url.searchParams.set('precision', 'nanosecond');
   return url.href;
 }
+
+/** The path of an InfluxQL query to the database of a write URL. Versions 2 and 3 keep this endpoint of version 1. */
+export function queryPath(text: string, query: string): string {
+  const { pathname, searchParams } = new URL(text);
+  searchParams.set('db', searchParams.get('db') || (searchParams.get('bucket') ?? ''));
+  searchParams.set('q', query);
+  return `${pathname.replace(/(?:\/api\/v\d)?\/[^/]+\/?$/, '')}/query?${searchParams}`;
+}
