@@ -1,7 +1,5 @@
 // A push or pair without `qos` or `spool` keeps acknowledged messages in the store's spare room.
-import { setTimeout as pause } from 'node:timers/promises';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
-import { TRIAL_MS } from '../../src/core/sp/receipts.ts';
 import { dial } from '../../src/tools/library/nng/nng.ts';
 import { Site } from '../gateway/site.ts';
 import { gatewayProgram, KillGateway } from '../harness/kill-gateway.ts';
@@ -73,51 +71,6 @@ test('once the worker has caught up, a kill repeats nothing behind a newer messa
   await publishAll(gateway.port, 'in/a', ['101']);
   await until(() => got.includes('101'));
   expect(got.at(-2)).toBe('100');
-});
-
-/** A default push that has dialled a worker and has sent it the frame 0. */
-async function dialled(): Promise<{ gateway: KillGateway; puller: Puller }> {
-  const gateway = new KillGateway(program, confOf('push', 'bridges.nng.push.w.mode = dial'));
-  const puller = new Puller(`${gateway.folder}/w`);
-  onTestFinished(() => gateway.remove());
-  onTestFinished(() => puller.close());
-  await puller.listen();
-  await gateway.start();
-  await publishAll(gateway.port, 'in/a', ['0'.padEnd(1000)]);
-  await untilCount(() => puller.got.length, 1);
-  return { gateway, puller };
-}
-
-test('a hung worker that a push has dialled gets each frame once after an orderly restart', async () => {
-  const { gateway, puller } = await dialled();
-  // Nothing outside the gateway shows that the trial of the first frame is over.
-  await pause(2 * TRIAL_MS);
-  puller.pace = 'hung';
-  await publishAll(gateway.port, 'in/a', numbers(100, 1));
-  await gateway.stop();
-  await gateway.start();
-  await publishAll(gateway.port, 'in/a', ['101']);
-  puller.pace = 'quick';
-  await until(() => puller.got.includes(101));
-  expect(puller.got.map(String)).toEqual(numbers(102));
-});
-
-test('a push that dials keeps what has waited for its worker until that has read it', async () => {
-  const { gateway, puller } = await dialled();
-  await gateway.stop();
-  puller.close();
-  await gateway.start();
-  await publishAll(gateway.port, 'in/a', numbers(100, 1));
-  const next = new Puller(`${gateway.folder}/w`);
-  onTestFinished(() => next.close());
-  await next.listen();
-  await until(() => next.isConnected);
-  next.pace = 'hung';
-  await pause(2 * TRIAL_MS);
-  next.kill();
-  next.pace = 'quick';
-  await until(() => next.got.includes(100));
-  expect([...new Set(next.got)].map(String)).toEqual(numbers(100, 1));
 });
 
 test('nothing enters the store for the worker of a push that keeps up with single readings', async () => {

@@ -37,15 +37,9 @@ export interface PipeView {
   resetIfCutOff?(): void;
   /** Takes effect only if we have dialled the peer, and it is neither a pair nor on this machine. */
   inOutage?(policy: OutagePolicy): void;
-  /** Holds for the messages that are sent from now on. */
-  awaitReading?(when: ReadingWait): void;
+  /** Whether the receipts of a push0 wait until this peer has read the message, even if we have not dialled it. */
+  awaitReading?(awaits: boolean): void;
 }
-
-/**
- * Whether a receipt waits until the peer's program has read the message.
- * usual: on a pair, and on a push0 that has dialled its peer. always: also on a push0 that listens.
- */
-export type ReadingWait = 'never' | 'usual' | 'always';
 
 /**
  * What happens to a peer's frames while its machine does not answer.

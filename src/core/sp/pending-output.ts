@@ -49,27 +49,17 @@ export class PendingOutput {
    */
   bytes(isOrderly = false, isRough = false): number {
     const { pipe, peer } = this;
-    const unarrived = this.unarrivedBytes();
+    const unacknowledged = pipe.isLocal ? 0 : (peer.unacknowledgedBytes() ?? 0);
+    if (unacknowledged > 0) this.watch();
     const unread = pipe.dependsOnReading && !(isOrderly && peer.hasClosed) ? (peer.unreadBytes(isRough) ?? 0) : 0;
     // The library of a peer that is behind holds the last frame or TLS record that it has read, and drops it too.
     const held = unread === 0 ? 0 : pipe.connection.tls === null ? 1 : TLS_RECORD_BYTES;
-    return Math.max(unarrived, (unread + held) * this.scale);
-  }
-
-  /** The part of bytes() that the peer's machine lacks. */
-  unarrivedBytes(): number {
-    const unacknowledged = this.pipe.isLocal ? 0 : (this.peer.unacknowledgedBytes() ?? 0);
-    if (unacknowledged > 0) this.watch();
-    return unacknowledged * this.scale;
+    return Math.max(unacknowledged, unread + held) * (pipe.connection.kind.startsWith('ws') ? WEBSOCKET_SCALE : 1);
   }
 
   /** Keeps asking whether the peer's machine answers, until it has all the output. */
   watch(): void {
     if (this.pipe.receiving) this.timer ??= this.clock.after(CHECK_MS, () => this.check());
-  }
-
-  private get scale(): number {
-    return this.pipe.connection.kind.startsWith('ws') ? WEBSOCKET_SCALE : 1;
   }
 
   private check(): void {
@@ -78,7 +68,7 @@ export class PendingOutput {
     pipe.reach.check();
     // After a close or a kill, old output could reach a listener behind the newer messages of the next connection.
     if (!pipe.mustHearClose) this.peer.discardOnClose(pipe.mustReset);
-    if (pipe.reachable) this.unarrivedBytes();
+    if (pipe.reachable) this.bytes();
     else this.watch();
   }
 }

@@ -33,14 +33,7 @@ import { Announcement } from './announcement.ts';
 import { CountingSink } from './counting-sink.ts';
 import { FrameQueue, type FrameQueueUser, LOST } from './frame-queue.ts';
 import { MessageWriter } from './message-writer.ts';
-import {
-  type OutagePolicy,
-  type PipeView,
-  type ReadingWait,
-  type Receipt,
-  type SpPeer,
-  UNLABELLED,
-} from './pattern.ts';
+import { type OutagePolicy, type PipeView, type Receipt, type SpPeer, UNLABELLED } from './pattern.ts';
 import { PendingOutput } from './pending-output.ts';
 import { PipeLife } from './pipe-life.ts';
 import type { Framing, PipeContext } from './pipe-owner.ts';
@@ -62,7 +55,8 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
   /** Whether the peer is on this machine, and so cannot vanish unnoticed. */
   readonly isLocal: boolean;
   readonly dialed: boolean;
-  private readingWait: ReadingWait = 'usual';
+  /** See dependsOnReading. */
+  private awaitsReading = false;
   readonly life: PipeLife<Pipe>;
   readonly reach: Reachability;
   readonly announcement: Announcement;
@@ -137,12 +131,12 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
    */
   get dependsOnReading(): boolean {
     const { row } = this.context;
-    return row.single || (row.word === 'push' && (this.dialed || this.readingWait === 'always'));
+    return row.single || (row.word === 'push' && (this.dialed || this.awaitsReading));
   }
 
   /** Whether a write now would be the first since the last flush, and the kernel's answer would decide its receipt. */
   get confirmsAtOnce(): boolean {
-    return this.isLocal && this.connection.offers === true && this.writer?.dirty === false && !this.awaitsReading;
+    return this.isLocal && this.connection.offers === true && this.writer?.dirty === false && !this.dependsOnReading;
   }
 
   get receiving(): boolean {
@@ -233,9 +227,8 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
   }
 
   receipt(): Receipt {
-    const { last, awaitsReading } = this;
-    if (!this.isLocal || awaitsReading) this.followOutput();
-    this.receipts.awaitReading(awaitsReading);
+    const { last } = this;
+    if (!this.isLocal || this.dependsOnReading) this.followOutput();
     if (typeof last === 'number') return this.receipts.issue(this.sentBytes, last);
     return last === null ? LOST : this.queue.track();
   }
@@ -250,8 +243,8 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     if (policy !== 'hold') this.followOutput()?.watch();
   }
 
-  awaitReading(when: ReadingWait): void {
-    this.readingWait = when;
+  awaitReading(awaits: boolean): void {
+    this.awaitsReading = awaits;
   }
 
   overtakes(priority: number): boolean {
@@ -417,11 +410,6 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
   }
 
   // ---- inside
-
-  /** Whether the next receipt waits for the peer's program. An orderly end waits for it in any case. */
-  private get awaitsReading(): boolean {
-    return this.readingWait !== 'never' && this.dependsOnReading;
-  }
 
   private get isWithholding(): boolean {
     return this.announcement.state === 'withheld';

@@ -36,8 +36,6 @@ export class Receipts {
   private readonly trials: Trial[] = [];
   /** The end of the last message with a receipt. */
   private issued = 0;
-  /** Up to this position, output is pending until the peer's program has read it. */
-  private readUpTo = Number.POSITIVE_INFINITY;
   /** The ends of the noted messages that have no receipt. */
   private readonly untracked = new Fifo<number>();
 
@@ -47,16 +45,11 @@ export class Receipts {
     this.largestBytes = tries ? 0 : Number.POSITIVE_INFINITY;
   }
 
-  /** Call before the first issue() that depends on it. */
+  /** Call before the first issue(). */
   follow(pending: PendingOutput): void {
     this.pending = pending;
     this.taken = 0;
     this.advance();
-  }
-
-  /** Whether the next receipts wait for reading. If not, they still wait for the earlier ones that do. */
-  awaitReading(awaits: boolean): void {
-    this.readUpTo = awaits ? Number.POSITIVE_INFINITY : Math.min(this.readUpTo, this.issued);
   }
 
   /** The receipt of the message of `bytes` that ends at position `end`. */
@@ -107,9 +100,7 @@ export class Receipts {
   }
 
   private advance(isOrderly = false, isRough = false): void {
-    const { pending, written, readUpTo } = this;
-    if (this.taken < readUpTo) this.taken = Math.max(this.taken, written - (pending?.bytes(isOrderly, isRough) ?? 0));
-    if (this.taken >= readUpTo) this.taken = Math.max(this.taken, written - (pending?.unarrivedBytes() ?? 0));
+    this.taken = Math.max(this.taken, this.written - (this.pending?.bytes(isOrderly, isRough) ?? 0));
     this.isJustWritten = false;
     const { trials } = this;
     for (let i = trials.length - 1; i >= 0 && trials[i].untilMs === Number.POSITIVE_INFINITY; i--)

@@ -15,7 +15,6 @@ export type {
   OnRequest,
   Overflow,
   PipeView,
-  ReadingWait,
   Receipt,
   ReplyHandler,
   RequestEnd,

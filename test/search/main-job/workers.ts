@@ -48,7 +48,7 @@ export async function playWorkers(program: Program, seed: number): Promise<Worke
       Array.from({ length: count }, () => `${sent++}`.padEnd(bytes)),
     );
   const kill = async (worker: Puller): Promise<void> => {
-    if (hasSpool) return worker.kill();
+    if (hasSpool || dials) return worker.kill();
     // A gateway that ran meanwhile would fill the socket again.
     gateway.signal('SIGSTOP');
     await until(() => readFileSync(`/proc/${gateway.pid}/stat`, 'utf8').includes(') T '));

@@ -5,10 +5,6 @@
 //                     -> dropped
 //
 // A message for the store that nothing waits ahead of can often skip the queue: see writeThrough().
-//
-// A frame stays in the queue until the peer's machine has it. A spool keeps it until the peer's program has read it. So
-// does a pair, or a push that dials, but only if the frame has had to wait. To do so for a *live* frame, which a peer
-// takes at once, would double its processor time, and a peer that hangs would get it twice after a restart.
 import type { DropCause } from '../../base/drops.ts';
 import { type Log, limitLog } from '../../base/log/log.ts';
 import type { LocalClient } from '../../broker/broker.ts';
@@ -26,7 +22,7 @@ import {
   type Shedding,
 } from '../../queue/queue.ts';
 import type { QueuePosition } from '../../queue/sorted.ts';
-import type { DriverSocket, PipeView, ReadingWait } from '../../sp/sp.ts';
+import type { DriverSocket, PipeView } from '../../sp/sp.ts';
 import type { ForwardOptions, RuleView, SendingBridgeOptions, Waiting } from '../bridge.ts';
 import type { DropReason } from '../counters.ts';
 import { describe, type Forwarding, type ForwardRule, ForwardRules } from './forward.ts';
@@ -73,8 +69,6 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
   private keeping: BridgeKeeping = 'plain';
   /** Whether it is `storing` while the store takes messages. */
   private mayStore = false;
-  /** Whether the frames that leave now are live. Only a bridge that may store sends those with a receipt. */
-  private isLive = false;
   private readonly allowance = new ReturnAllowance();
   private greeted = false;
   private stopping = false;
@@ -178,7 +172,6 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     const messages = this.reportPeerDrops(null);
     // The counters end with the process.
     if (this.stopping && messages > 0) this.parts.log('warn', 'NNG-DROPPED', { bridge, type, reason, messages });
-    this.setLive(false);
     this.sender.peerDown();
     if (!this.link.away) return;
     this.policy();
@@ -267,7 +260,6 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
 
   /** Kept small, so that V8 inlines it into the loop over the messages of one read. */
   forward(rule: ForwardRule, from: Publication, qos: Qos): void {
-    if (this.mayStore) this.setLive(this.readiness === 'ready');
     if (this.mayStore && from.qos > 0 && this.writeThrough(rule, from)) return;
     const keeping = this.keepingFor(from);
     const way = wayOf(keeping, rule.options, from.qos, this.readiness);
@@ -370,16 +362,6 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     return from.expiresAt > 0 || this.queue.limits.maxAgeMs > 0;
   }
 
-  private setLive(isLive: boolean): void {
-    if (isLive === this.isLive) return;
-    this.isLive = isLive;
-    for (const pipe of this.link.peers.keys()) pipe.awaitReading?.(this.readingWait);
-  }
-
-  private get readingWait(): ReadingWait {
-    return this.hasSpool ? 'always' : this.isLive ? 'never' : 'usual';
-  }
-
   /** Makes the message's frame and sends it. Returns false if it has to wait. */
   private sendDirectly(rule: ForwardRule, from: Publication): boolean {
     const { socket } = this;
@@ -427,7 +409,6 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     if (!isQueued) return;
     rule.note(from, 'queued');
     this.sender.appended();
-    if (this.queue.length > 0) this.setLive(false);
   }
 
   /** Labels the next entry for RetainedSender.isNewer(). */
@@ -543,7 +524,6 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     // The other driver does not say whether a peer has a frame.
     const canStore = this.keeping === 'blocking' && queue.durable && options.driver !== 'nanomsg';
     this.mayStore = canStore && options.forwards.some((rule) => rule.enable && mayStore(rule));
-    this.isLive &&= this.mayStore;
     // Without a store, a connected peer's share of memory is not taken from the spool.
     queue.limits = queueLimits(options, queue.durable || this.link.away ? 0 : options.sendBuffer, this.mayStore);
     this.sender.replayRate = options.type === 'pub' ? (options.replayRate ?? null) : 0;
@@ -553,7 +533,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     const outage = this.hasSpool ? 'reset' : wouldBlock ? 'write' : 'hold';
     for (const pipe of this.link.peers.keys()) {
       pipe.inOutage?.(outage);
-      pipe.awaitReading?.(this.readingWait);
+      pipe.awaitReading?.(this.hasSpool);
     }
   }
 }

@@ -80,14 +80,6 @@ test.for(['push', 'pair'] as const)('nothing is stored for the worker of a %s th
   expect(commits()).toBe(before);
 });
 
-test('a pair without a spool does not wait until its worker has read a live frame', async () => {
-  const { rig, worker, publish } = await start('pair', '0');
-  worker.pause();
-  for (const text of ['one', 'two']) publish(text);
-  await rig.pass(1);
-  expect(rig.site.gateway.broker.queues.find('nng:pair:b')?.depth).toBe(0);
-});
-
 test('beside a worker that hangs, the readings of a healthy one cost no commit', async () => {
   const { rig, worker, join, publish, commits } = await start('push');
   const healthy = await join();
