@@ -300,31 +300,16 @@ describe.each(MAKES)('retained values at $name', ({ make, copies }) => {
       ]);
     }));
 
-  /** Each side gets the value that the other has set in an outage, and the next change holds on both. */
-  const swaps = (waiting: number, key: string, endsSession: boolean): Promise<void> =>
-    started({ ...make, sendWindow: 20 }, BOTH.replace('qos = 1', `qos = 1${key}`), async (box) => {
-      const pumps = (): string[] => Object.values(box.values).flatMap((side) => side.filter((one) => /pump/.test(one)));
-      const meanwhile = (): void => {
-        for (let n = 0; n < waiting; n++) box.remote.publish(value('1', `down/other/${n}`));
-        box.publish(value('30'));
-        box.remote.publish(value('25'));
-      };
-      await outage(box, meanwhile, endsSession);
-      expect(pumps()).toEqual(['down/pump 25', 'down/pump 30']);
-      box.remote.publish(value('40'));
-      await box.run(500);
-      expect(pumps()).toEqual(['down/pump 40', 'down/pump 40']);
-    });
-
-  test.each([0, 15])('a value that has waited in the session behind %i messages ends as it does behind 100', (count) =>
-    swaps(count, ', retain = true', false),
-  );
-
   describe.each([false, true])('in one tree both ways (the session ends: %s)', (endsSession) => {
+    const both = (box: Box): void => {
+      box.publish(value('30'));
+      box.remote.publish(value('25'));
+    };
     test.each([
       ['the centre changes a value', (box: Box) => box.remote.publish(value('25')), '25'],
       ['the box changes it', (box: Box) => box.publish(value('30')), '30'],
       ['the box changes it at QoS 0', (box: Box) => box.publish({ ...value('30'), qos: 0 }), '30'],
+      ['both change it', both, '30'],
     ])('%s during an outage', async (_name, change, right) => {
       for (const isOwn of [true, false]) {
         await started(make, BOTH, async (box) => {
@@ -335,8 +320,38 @@ describe.each(MAKES)('retained values at $name', ({ make, copies }) => {
       }
     });
 
-    test.each(['', ', retain = true'])('both change a value behind 100 other messages (qos = 1%s)', (key) =>
-      swaps(100, key, endsSession),
+    test.each(['', ', retain = true'])('both change a value behind 15 other messages (qos = 1%s)', (key) =>
+      started({ ...make, sendWindow: 20 }, BOTH.replace('qos = 1', `qos = 1${key}`), async (box) => {
+        const meanwhile = (): void => {
+          for (let n = 0; n < 15; n++) box.remote.publish(value('1', `down/other/${n}`));
+          both(box);
+        };
+        await outage(box, meanwhile, endsSession);
+        const pumps = Object.values(box.values).map((side) => side.filter((text) => text.startsWith('down/pump')));
+        expect(pumps).toEqual([['down/pump 30'], ['down/pump 30']]);
+        box.remote.publish(value('40'));
+        await box.run(500);
+        expect(box.values.box).toContain('down/pump 40');
+      }),
+    );
+
+    // Behind a full send window, the centre's message comes after the acknowledgement, like an answer to the box's.
+    test.each(['', ', retain = true'])(
+      'values that swap behind 100 messages agree at the next change (qos = 1%s)',
+      (key) =>
+        started({ ...make, sendWindow: 20 }, BOTH.replace('qos = 1', `qos = 1${key}`), async (box) => {
+          const pumps = (): string[] =>
+            Object.values(box.values).flatMap((side) => side.filter((one) => /pump/.test(one)));
+          const meanwhile = (): void => {
+            for (let n = 0; n < 100; n++) box.remote.publish(value('1', `down/other/${n}`));
+            both(box);
+          };
+          await outage(box, meanwhile, endsSession);
+          expect(pumps()).toEqual(['down/pump 25', 'down/pump 30']);
+          box.remote.publish(value('40'));
+          await box.run(500);
+          expect(pumps()).toEqual(['down/pump 40', 'down/pump 40']);
+        }),
     );
 
     test.each([
@@ -358,15 +373,19 @@ describe.each(MAKES)('retained values at $name', ({ make, copies }) => {
     );
   });
 
-  test.each([2, 19, 20, 21])('a value that the centre has cleared beside %i others is not given back', (count) =>
+  test('a remote that has lost its session and 21 values gets back all but the one that it has set again', () =>
     started(make, BOTH, async (box) => {
       const { remote } = box;
-      const values = Array.from({ length: count + 1 }, (_, n) => value('1', `down/${n}`));
-      await outage(box, () => values.map((one) => remote.publish(one)), true);
-      await outage(box, () => remote.publish(value('', 'down/0')), true);
-      expect([box.values.centre.length, remote.got]).toEqual([count, []]);
-    }),
-  );
+      const topics = Array.from({ length: 21 }, (_, n) => `down/${n}`);
+      await outage(box, () => topics.map((topic) => remote.publish(value('old', topic))), true);
+      const restarts = (): void => {
+        remote.retained.clear();
+        remote.publish(value('new', topics[0]));
+      };
+      await outage(box, restarts, true);
+      const right = topics.map((topic, n) => `${topic} ${n === 0 ? 'new' : 'old'}`).sort();
+      expect([box.values, remote.got.length]).toEqual([{ box: right, centre: right }, 20]);
+    }));
 
   test('a remote whose queue cuts the fetch short gets no older value back', () =>
     started(

@@ -5,7 +5,7 @@
 //  - updates the value if the remote strips the flag (line/terms.ts);
 //  - removes the copy if that is unknown, since no value is better than a wrong one;
 //  - clears the value in both cases if it is empty.
-// A rule's `retain` overrides all of this. But no fetched value replaces an owed one (outgoing/own-values.ts).
+// A rule's `retain` overrides all of this. But nothing replaces a newer value of the gateway (outgoing/own-values.ts).
 
 import type { Traced } from '../../../core/bridge/trace.ts';
 import type { LocalClient } from '../../../core/broker/broker.ts';
@@ -34,7 +34,7 @@ export interface LocalForm {
 }
 
 /** The values that were set here, by local topic. */
-export type LocalValues = Pick<OwnValues, 'owes'>;
+export type LocalValues = Pick<OwnValues, 'owes' | 'defends'>;
 
 export class Retainer {
   readonly values: RemoteValues;
@@ -68,9 +68,11 @@ export class Retainer {
     const held = client.retainedAt?.(to.topic) ?? null;
     const isCopy = held?.origin.bridge === this.source;
     const isOverwritten = !isCopy && (own.owes(to.topic) || values.isCleared(from.topic));
+    // Until the fetch is complete, a message may be one that has waited at the remote.
+    const mayRetain = values.isComplete || isCopy || !own.defends(to.topic);
     if (!from.retain) {
       const isUpdate = retainFlag === 'stripped' ? isCopy || values.hasValue(from.topic) : isCopy && isEmpty(from);
-      const retain = asked.retain ?? isUpdate;
+      const retain = (asked.retain ?? isUpdate) && mayRetain;
       const outcome = deliver(client, from, to, retain, null);
       if (outcome.kind !== 'accepted') return outcome;
       if (retain) values.brought(to.topic, held !== null);
@@ -80,7 +82,7 @@ export class Retainer {
     const fetchesNothing = asked.retainHandling === 2 && terms.carriesProperties;
     const route: ValueRoute = { filter: asked.remoteTopic ?? null, localTopic: to.topic, retainFlag, fetchesNothing };
     const kind = values.kindOf(from, route);
-    const retain = asked.retain ?? true;
+    const retain = (asked.retain ?? true) && mayRetain;
     const arrived = kind === 'fetched' && asked.retainHandling !== 0 ? FETCHED_ONCE_TIME : (TIMES[kind] ?? null);
     const outcome = kind === 'fetched' && isOverwritten ? null : deliver(client, from, to, retain, arrived);
     if (outcome !== null && outcome.kind !== 'accepted') return outcome;

@@ -28,6 +28,8 @@ const FETCH_MS = 60_000;
 const SILENCE_MS = 1000;
 const VALUES_MS = 5000;
 const MAX_TOPICS = 100_000;
+/** mosquitto sends this many messages at once. It queues the others, and silently drops what its queue cannot hold. */
+const UNQUEUED_VALUES = 20;
 
 export type ValueKind = 'new' | 'old' | 'fetched';
 
@@ -80,6 +82,8 @@ export class RemoteValues {
   private connection = 0;
   /** The local topics for which the remote has sent a value in this session, and whether they had one here. */
   private readonly broughtTo = new Map<string, boolean>();
+  /** A subscription of this session has asked for no values. */
+  private hasSkippedValues = false;
   /** Whether the connection resumes an implied session, and whether all its rules then fetch their values. */
   private resumption: { readonly fetches: boolean } | null = null;
   /** While a fetch is not complete: when its last value came, and when any message did. */
@@ -94,6 +98,11 @@ export class RemoteValues {
     return this.link !== null && this.pending === null;
   }
 
+  /** Whether the remote may have values that it has not sent in this session. */
+  get mayBePartial(): boolean {
+    return this.hasSkippedValues || this.broughtTo.size >= UNQUEUED_VALUES;
+  }
+
   /** Call on each connect, before the bridge subscribes. @param filters those of the session, if it is resumed */
   attach(link: RemoteConnection, filters: Iterable<string>, options: MqttBridgeOptions): void {
     const { isResumed } = link.terms;
@@ -101,6 +110,7 @@ export class RemoteValues {
     this.link = link;
     this.connection++;
     if (!isResumed) this.broughtTo.clear();
+    this.hasSkippedValues &&= isResumed;
     this.known = new Set(isResumed ? filters : []);
     this.resumption = isResumed && options.impliedSession === true ? { fetches } : null;
     if (this.resumption !== null) link.mark();
@@ -117,7 +127,9 @@ export class RemoteValues {
     const isNew = !this.known.has(topicFilter);
     this.latest = { ...this.latest };
     this.known.add(topicFilter);
-    if (isShared(topicFilter) || retainHandling === 2 || (retainHandling === 1 && !isNew)) return;
+    const skipsValues = isShared(topicFilter) || retainHandling === 2;
+    this.hasSkippedValues ||= skipsValues;
+    if (skipsValues || (retainHandling === 1 && !isNew)) return;
     const waits = this.link?.terms.isResumed === true;
     this.asked.set(topicFilter, waits);
     this.expectValues();

@@ -441,7 +441,7 @@ export class Forwards implements GuardUser, ReturnPath {
 
   forwarded(entry: Entry, payloadBytes: number): void {
     const { counters } = this.mappingOf(entry);
-    if (entry.message.retain && entry.qos > 0) this.values.delivered(entry);
+    if (entry.message.retain) this.values.delivered(entry);
     counters.forwarded.value++;
     counters.bytes.value += payloadBytes;
   }

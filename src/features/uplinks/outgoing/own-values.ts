@@ -3,16 +3,19 @@
 //
 // If the bridge also reads the tree to which a rule sends, both sides may have changed a value, and the newer must win:
 //  - The rule waits until the remote's values are fetched. They replace the older ones here, which are then not sent.
-//  - A value that came from the remote is given back only if the session is lost and the fetch has brought none of the
-//    values that are here. One missing topic proves nothing, since a remote may silently cut a fetch short.
-//  - A value that was set here and has not reached the remote is *owed*. A fetched value does not replace it.
-//  - Any other message of the remote does. MQTT cannot tell one that has waited there from an answer to the owed value.
-//    So if both sides change a value during an outage, they can swap, and then differ until the next change.
+//  - A value that came from the remote is given back if the session is lost and the fetch has not brought its topic.
+//    If the fetch may be partial, that proves nothing. A tree is then given back only if none of its values has come.
+//  - A value that was set here and has not reached the remote is *owed*. The remote's does not replace it.
+//  - What arrives after the acknowledgement may be the remote's answer to that value, and so replaces it. An older
+//    message that has waited behind the remote's send window looks the same, and then the two sides differ.
 import { crc32 } from 'node:zlib';
 import type { LocalClient, LocalReceiver, LocalSubscription } from '../../../core/broker/broker.ts';
 import type { Publication } from '../../../core/mqtt/message.ts';
 import type { Entry } from '../../../core/queue/queue.ts';
 import type { RemoteNotes } from '../line/notes.ts';
+
+/** The row of an owed value that has left at QoS 0, so that nothing will tell when the remote has it. */
+const SENT = 'sent';
 
 /** A rule of `forwards`. */
 export interface StoredRule extends LocalReceiver {
@@ -25,6 +28,7 @@ export interface StoredRule extends LocalReceiver {
 /** What the remote has sent. */
 export interface FetchedValues {
   readonly isComplete: boolean;
+  readonly mayBePartial: boolean;
   hasBrought(localTopic: string): boolean;
   sharesValueIn(localFilter: string): boolean;
 }
@@ -39,7 +43,7 @@ interface Replay {
 export class OwnValues {
   /** The value that a rule is getting now is to be sent even if it came from the remote. */
   isGivingBack = false;
-  /** A row is "<local topic>" -> "<digest of the owed value> <steady time at which it was set>". */
+  /** A row is "<local topic>" -> "<digest of the owed value> <steady time at which it was set>", or SENT. */
   private readonly owed: RemoteNotes;
   private readonly replays: { read?: Replay; unread?: Replay } = {};
 
@@ -68,10 +72,11 @@ export class OwnValues {
       const due = rules.filter((rule) => sendsValues(rule) && waitsForFetch(rule) === (kind === 'read'));
       replay.openCount = due.length;
       for (const rule of due) {
-        const { topicFilter } = rule.subscription;
-        const isTreeLost = replay.isSessionLost && (kind === 'unread' || !fetched.sharesValueIn(topicFilter));
+        const { isSessionLost } = replay;
+        const isUnsure = isSessionLost && fetched.mayBePartial && fetched.sharesValueIn(rule.subscription.topicFilter);
         const receive = (publication: Publication): void => {
-          this.isGivingBack = isTreeLost && (kind === 'unread' || !fetched.hasBrought(publication.topic));
+          this.isGivingBack =
+            isSessionLost && (kind === 'unread' || !(isUnsure || fetched.hasBrought(publication.topic)));
           rule.receive(publication, publication.qos);
           this.isGivingBack = false;
         };
@@ -89,15 +94,22 @@ export class OwnValues {
     return this.owed.get(localTopic) !== undefined;
   }
 
+  /** Whether the value is owed, and no message of the remote can be an answer to it yet. */
+  defends(localTopic: string): boolean {
+    return (this.owed.get(localTopic) ?? SENT) !== SENT;
+  }
+
   /** A retained message waits in the queue, or for the next connect. */
   delayed(publication: Publication, nowMs: number): void {
     this.owed.set(publication.topic, `${crc32(publication.payload())} ${nowMs}`);
   }
 
-  /** The remote has acknowledged a retained message. An earlier one may have the same payload as the owed value. */
-  delivered({ message: { topic, payload }, queuedAt }: Entry): void {
+  /** A retained message has left the queue. An earlier one may have the same payload as the owed value. */
+  delivered({ message: { topic, payload }, queuedAt, qos }: Entry): void {
     const [digest, setMs] = this.owed.get(topic)?.split(' ').map(Number) ?? [];
-    if (queuedAt >= setMs && digest === crc32(payload)) this.owed.delete(topic);
+    if (digest === undefined || queuedAt < setMs || digest !== crc32(payload)) return;
+    if (qos > 0) this.owed.delete(topic);
+    else this.owed.set(topic, SENT);
   }
 
   /** Nothing waits any more, so what is still noted was dropped, or went without an answer. */
