@@ -18,7 +18,9 @@ const ROOT = join(dirname(fileURLToPath(import.meta.url)), '..');
 
 function referenceErrors(): string {
   const errors = Object.entries(ERRORS).map(([code, row]) => `| \`${code}\` | ${row.exit} | ${row.text} |`);
-  const messages = Object.entries(MESSAGES).map(([id, text]) => `| \`${id}\` | ${text} |`);
+  const messages = Object.entries(MESSAGES)
+    .sort(([a], [b]) => (a < b ? -1 : 1))
+    .map(([id, text]) => `| \`${id}\` | ${text} |`);
   return [
     '# Errors and log messages',
     'Generated from the tables in the code by `make docs`.',
