@@ -44,7 +44,7 @@ export default defineConfig({
     expect: { poll: { timeout: 30_000 } },
     globalSetup: ['test/fresh-build.ts', 'test/fast-sources.ts'],
     // The console runs in a browser, where no coverage is measured.
-    coverage: { reporter: ['json-summary', 'html'], exclude: ['src/tools/console/**'], reportOnFailure: true },
+    coverage: { reporter: ['json-summary', 'html'], exclude: ['src/**/console/**'], reportOnFailure: true },
     setupFiles: ['test/harness/after-file.ts'],
     // They start in the order of their names, so the short files of `shared` fill the time until the long ones end.
     projects: [

@@ -5,8 +5,8 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { ERRORS } from '../src/core/base/errors.ts';
-import { MESSAGES } from '../src/core/base/log/messages.ts';
 import { FOREIGN } from '../src/gateway/config/schema/foreign.ts';
+import { allLogIds } from '../src/gateway/log-ids.ts';
 import { cliMarkdown } from './docs/cli-reference.ts';
 import { metricsMarkdown } from './docs/metrics.ts';
 import { fromMosquitto, fromNanomq } from './docs/moving.ts';
@@ -18,7 +18,7 @@ const ROOT = join(dirname(fileURLToPath(import.meta.url)), '..');
 
 function referenceErrors(): string {
   const errors = Object.entries(ERRORS).map(([code, row]) => `| \`${code}\` | ${row.exit} | ${row.text} |`);
-  const messages = Object.entries(MESSAGES)
+  const messages = Object.entries(allLogIds().texts)
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([id, text]) => `| \`${id}\` | ${text} |`);
   return [

@@ -11,7 +11,8 @@ const SOURCES = [
   ...['.npmrc', 'package.json', 'package-lock.json', 'tsconfig.json', 'tsconfig.build.json'],
   ...['README.md', 'CHANGELOG.md', 'SECURITY.md', 'LICENSE', 'scripts/**/*.ts', 'src/**/*.ts'],
   ...['scripts/site/*.css', 'scripts/site/*.js'],
-  ...['**/*.tsx', '**/*.css', 'icon.svg', 'index.html', 'tsconfig.json'].map((name) => `src/tools/console/${name}`),
+  'src/**/*.tsx',
+  ...['**/*.css', 'icon.svg', 'index.html', 'tsconfig.json'].map((name) => `src/tools/console/${name}`),
 ];
 /** buildah does not look for a pattern's files in an excluded folder, so only the files of these are excluded. */
 const FOLDERS = ['!scripts', 'scripts/**/*.*', '!src', 'src/**/*.*'];

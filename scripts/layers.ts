@@ -1,15 +1,15 @@
 // Checks how the folders of src/ depend on each other, in `make check`: values only from lower layers, types of other
 // stages only from their seam file, no cycles, no barrels, no state and no effects at import time, no two exported
 // types of one name. Prints file:line for each violation and exits 1. The table is the architecture in one place; a new
-// folder needs a row here. Also runs the checks of width.ts, on src/, test/ and scripts/, of drawings.ts, of
-// features.ts, of keys.ts and of prose-keys.ts.
+// folder of the core needs a row here. Also runs the checks of width.ts, on src/, test/ and scripts/, of drawings.ts,
+// of features.ts, of keys.ts and of prose-keys.ts.
 import { readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { ROOT } from '../src/gateway/config/schema/schema.ts';
 import { checkDrawing } from './check/drawings.ts';
 import { checkEffects } from './check/effects.ts';
-import { checkFeatures, featureLayerOf, unusedEntries } from './check/features.ts';
+import { checkFeatures, featureLayerOf, isFreeImport, unusedEntries } from './check/features.ts';
 import { checkHeads } from './check/heads.ts';
 import { undeclaredFiles, undeclaredKeys } from './check/keys.ts';
 import { importOf, isNode, type Module, read, text } from './check/modules.ts';
@@ -77,13 +77,20 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
     seams: BELOW,
   },
   tracing: { within: 'features', values: ['base', 'outbound', 'mqtt'], seams: BELOW },
+  /** The code of a feature that has no row of its own. */
+  feature: { within: 'features', values: ['base', 'outbound', 'mqtt', 'queue', 'sink'], seams: BELOW },
+  /** Each feature.ts, and their list. */
+  declaration: { within: 'features', values: ['base', 'config'], seams: [] },
   admin: { within: 'tools', values: ['base', 'credentials', 'mqtt'], seams: BELOW },
-  gateway: { values: [...BELOW, 'webhook', 'tables', 'tracing', 'admin'], seams: [] },
-  cli: { within: 'tools', values: [...BELOW, 'tables', 'admin', 'gateway'], seams: [] },
+  gateway: { values: [...BELOW, 'webhook', 'tables', 'tracing', 'feature', 'admin'], seams: [] },
+  cli: { within: 'tools', values: [...BELOW, 'tables', 'feature', 'admin', 'gateway'], seams: [] },
   library: { within: 'tools', values: [...BELOW, 'gateway'], seams: [] },
   /** src/main.ts. */
   '': { values: ['base', 'cli'], seams: [] },
 };
+
+/** The list of features. Any layer outside the core may read it, so it is the one file that imports what imports it. */
+const FEATURE_LIST = 'features/features.ts';
 
 /** Translation tables, whose keys are whole English paragraphs and cannot be wrapped. */
 const UNWRAPPED = /^tools\/console\/chinese\/keys\//;
@@ -106,13 +113,14 @@ function isEntry(file: string): boolean {
 
 /** The console's pages are a separate program: only the rules for names, width and cycles apply. */
 function isPage(file: string): boolean {
-  return file.startsWith('tools/console/');
+  return /^(?:tools|features\/[^/]+)\/console\//.test(file);
 }
 
 /** Code that the pages share with the gateway. It imports only types. */
 const FOR_PAGES = [
   'core/base/bridge-state.ts',
   'core/base/expiry.ts',
+  'core/base/placed.ts',
   'tools/admin/client.ts',
   'core/base/backoff.ts',
   'core/base/text/csv.ts',
@@ -173,7 +181,8 @@ class Check {
 
   /** Reports each group of files that all reach one another, type imports included, at its first file. */
   private typeCycles(): void {
-    const imports = new Map(this.modules.map((module) => [module.file, module.imports.filter(({ lazy }) => !lazy)]));
+    const counts = ({ lazy, target }: Module['imports'][number]): boolean => !lazy && target !== FEATURE_LIST;
+    const imports = new Map(this.modules.map((module) => [module.file, module.imports.filter(counts)]));
     const reach = new Map<string, Set<string>>();
     for (const { file } of this.modules) {
       const reached = new Set([file]);
@@ -222,13 +231,15 @@ class Check {
       this.add(module, 0, `folder ${from}/ has no row in the layer table`);
       return;
     }
-    for (const { target, at, typeOnly } of module.imports) {
+    for (const one of module.imports) {
+      const { target, at, typeOnly } = one;
       if (target.startsWith('..')) {
         if (target !== '../package.json') this.add(module, at, `imports ${target}, outside src/`);
         continue;
       }
       const to = layerOf(target);
-      if (to === from || layer.values.includes(to)) continue;
+      if (to === from || layer.values.includes(to) || target === FEATURE_LIST || isFreeImport(module.file, one))
+        continue;
       const seam = seamOf(to);
       if (typeOnly && layer.seams.includes(to)) {
         if (target !== seam)

@@ -60,6 +60,7 @@ export const GATES: readonly string[] = [
 
 /** Floods, fault injection, model checks and browsers. Unless they are gates, only `make test-all` runs them. */
 export const LONG: readonly string[] = [
+  'test/features/removed.test.ts',
   'test/search/churn/churn.test.ts',
   'test/features/backup/faults.test.ts',
   'test/tools/cli/store/store.test.ts',

@@ -32,21 +32,25 @@ function anyOf(texts: readonly string[]): RegExp {
   return new RegExp(`^(?:${texts.map((text) => text.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&')).join('|')})$`);
 }
 
+function sources(): string[] {
+  const names = readdirSync(src, { recursive: true, encoding: 'utf8' });
+  return names.filter((name) => name.endsWith('.ts')).map((name) => path.join(src, name));
+}
+
 /** Found before the build: esbuild loads files in no fixed order, and a module may be imported in both ways. */
 function lazyModules(): Set<string> {
   const lazy = new Set<string>();
-  for (const name of readdirSync(src, { recursive: true, encoding: 'utf8' })) {
-    const file = path.join(src, name);
-    if (!file.endsWith('.ts')) continue;
+  for (const file of sources())
     for (const wanted of lazyImports(file))
       if (!isOtherCommand(file, wanted)) lazy.add(path.join(path.dirname(file), wanted));
-  }
   lazy.delete(CORE);
   return lazy;
 }
 
 function isOtherCommand(importer: string, wanted: string): boolean {
-  return importer === COMMANDS && wanted !== './start.ts';
+  if (importer === COMMANDS) return wanted !== './start.ts';
+  // What a feature declares besides its parts and routes belongs to commands.
+  return path.basename(importer) === 'feature.ts' && !/^\.\/(?:part|routes)\b/.test(wanted);
 }
 
 /** For the `start` bundle: lazy modules import the core, and the other commands are left out. */
@@ -54,7 +58,8 @@ export const oneCore: Plugin = {
   name: 'one-core',
   setup(build) {
     // Each match of a filter is a call from esbuild's process to this one, so the filters are narrow.
-    build.onResolve({ filter: anyOf(lazyImports(COMMANDS)) }, ({ path: wanted, kind, importer }) =>
+    const importers = [COMMANDS, ...sources().filter((file) => path.basename(file) === 'feature.ts')];
+    build.onResolve({ filter: anyOf(importers.flatMap(lazyImports)) }, ({ path: wanted, kind, importer }) =>
       kind === 'dynamic-import' && isOtherCommand(importer, wanted) ? { path: './main.js', external: true } : null,
     );
     build.onLoad({ filter: anyOf([...lazyModules()]) }, ({ path: file }) => ({

@@ -1,8 +1,9 @@
 // Writes the type declarations of the package's entry points. Called by build.ts. Keeps only the files that the entry
 // points reach: the others import bundled packages, whose types users do not have.
 import { spawnSync } from 'node:child_process';
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { appendFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
+import { FEATURES } from '../../src/features/features.ts';
 
 /** The `types` of package.json's `exports`, below dist/types. */
 const ENTRIES = ['tools/library/library.d.ts', 'tools/library/aedes/aedes.d.ts', 'tools/library/nng/nng.d.ts'];
@@ -25,5 +26,8 @@ export function writeDeclarations(root: string, out: string): void {
     mkdirSync(path.dirname(path.join(out, name)), { recursive: true });
     writeFileSync(path.join(out, name), ENTRIES.includes(name) ? NODE_TYPES + text : text);
   }
+  // A program's `log` also gets the ids of the features, whose declarations no entry point reaches.
+  const ids = FEATURES.flatMap(({ log }) => Object.keys(log?.texts ?? {})).map((id) => `    '${id}': string;\n`);
+  appendFileSync(path.join(out, 'core/base/declared.d.ts'), `export interface DeclaredMessages {\n${ids.join('')}}\n`);
   rmSync(all, { recursive: true });
 }

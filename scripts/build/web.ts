@@ -4,11 +4,25 @@
 import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { build } from 'esbuild';
+import { build, type Plugin } from 'esbuild';
+import { FEATURES } from '../../src/features/features.ts';
 import { writeList } from './page-list.ts';
 
 const root = path.join(import.meta.dirname, '../..');
 const web = path.join(root, 'src/tools/console');
+
+/** The module `feature-consoles`: what the features add to the console, without their other code. */
+const featureConsoles: Plugin = {
+  name: 'feature-consoles',
+  setup(bundler) {
+    bundler.onResolve({ filter: /^feature-consoles$/ }, () => ({ path: path.join(root, 'src/features/features.ts') }));
+    bundler.onLoad({ filter: /features\.ts$/ }, () => {
+      const files = FEATURES.flatMap(({ name, console: file }) => (file === undefined ? [] : `./${name}/${file}`));
+      const imports = files.map((file, i) => `import { CONSOLE as c${i} } from '${file}';`);
+      return { contents: `${imports.join('')}export const CONSOLES = [${files.map((_, i) => `c${i}`)}];` };
+    });
+  },
+};
 
 /** Returns the input files, relative to the project root. */
 async function buildInto(folder: string): Promise<string[]> {
@@ -18,6 +32,8 @@ async function buildInto(folder: string): Promise<string[]> {
     entryNames: '[name]-[hash]',
     chunkNames: '[name]-[hash]',
     loader: { '.svg': 'copy' },
+    plugins: [featureConsoles],
+    tsconfig: path.join(web, 'tsconfig.json'),
     bundle: true,
     splitting: true,
     minify: true,

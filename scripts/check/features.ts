@@ -1,43 +1,38 @@
 // Checks the borders between the core and the features: the core imports nothing outside itself, and a feature imports
-// another only if its row says so. Both tables must match the code exactly, so neither can grow unnoticed, or keep an
+// another only if it declares that. Both lists must match the code exactly, so neither can grow unnoticed, or keep an
 // entry that is no longer needed. Called by layers.ts. Pure.
+import { FEATURES } from '../../src/features/features.ts';
 import type { Module } from './modules.ts';
 
-interface Feature {
-  /** The row of LAYERS in layers.ts for its own code. */
-  readonly layer: string;
-  /** The other features that it imports. */
-  readonly uses: readonly string[];
-}
-
-/** Every folder of src/features. */
-export const FEATURES: Readonly<Record<string, Feature>> = {
-  accounts: { layer: 'auth', uses: [] },
-  aedes: { layer: 'broker', uses: [] },
-  backup: { layer: 'cli', uses: ['changes', 'plugins'] },
-  changes: { layer: 'gateway', uses: ['dry-runs', 'plugins', 'sites'] },
-  'connection-test': { layer: 'gateway', uses: ['uplinks'] },
-  'dry-runs': { layer: 'gateway', uses: ['accounts', 'rules', 'sites', 'uplinks'] },
-  'http-auth': { layer: 'auth', uses: [] },
-  jwt: { layer: 'auth', uses: [] },
-  ldap: { layer: 'auth', uses: [] },
-  'mosquitto-import': { layer: 'config', uses: ['uplinks'] },
-  plugins: { layer: 'gateway', uses: [] },
-  proxy: { layer: 'proxy', uses: [] },
-  recording: { layer: 'recording', uses: [] },
-  rules: { layer: 'rules', uses: ['recording', 'tables'] },
-  scram: { layer: 'auth', uses: [] },
-  sites: { layer: 'admin', uses: ['dry-runs', 'proxy', 'standby'] },
-  sparkplug: { layer: 'sparkplug', uses: [] },
-  standby: { layer: 'store', uses: ['accounts', 'changes', 'plugins'] },
-  tables: { layer: 'tables', uses: ['recording', 'rules', 'standby'] },
-  tracing: { layer: 'tracing', uses: [] },
-  uplinks: { layer: 'bridge', uses: ['connection-test'] },
-  webhook: { layer: 'webhook', uses: ['rules'] },
+/** The features whose own code is held to a row of LAYERS in layers.ts. Any other has the row `feature`. */
+const FEATURE_LAYERS: Readonly<Record<string, string>> = {
+  accounts: 'auth',
+  aedes: 'broker',
+  backup: 'cli',
+  changes: 'gateway',
+  'connection-test': 'gateway',
+  'dry-runs': 'gateway',
+  'http-auth': 'auth',
+  jwt: 'auth',
+  ldap: 'auth',
+  'mosquitto-import': 'config',
+  plugins: 'gateway',
+  proxy: 'proxy',
+  recording: 'recording',
+  rules: 'rules',
+  scram: 'auth',
+  sites: 'admin',
+  sparkplug: 'sparkplug',
+  standby: 'store',
+  tables: 'tables',
+  tracing: 'tracing',
+  uplinks: 'bridge',
+  webhook: 'webhook',
 };
 
 /** The files or folders through which a feature joins the gateway, each with the layer whose rules it follows. */
 const JOINTS: Readonly<Record<string, string>> = {
+  feature: 'declaration',
   keys: 'config',
   part: 'gateway',
   routes: 'admin',
@@ -76,8 +71,20 @@ function featureOf(file: string): string | undefined {
 
 /** The layer of a file below src/features. */
 export function featureLayerOf(file: string): string {
-  const [, name, inner = ''] = file.split('/');
-  return JOINTS[inner.replace(/\.ts$/, '')] ?? FEATURES[name]?.layer ?? `features/${name}`;
+  const [, name, inner] = file.split('/');
+  if (inner === undefined) return 'declaration';
+  const own = FEATURES.some((feature) => feature.name === name) ? (FEATURE_LAYERS[name] ?? 'feature') : undefined;
+  return JOINTS[inner.replace(/\.ts$/, '')] ?? own ?? `features/${name}`;
+}
+
+/**
+ * Imports that need no row of the layers, since they load nothing with the importer: types and lazy imports within a
+ * feature or of its declaration, and the types of another feature's keys.
+ */
+export function isFreeImport(file: string, { target, typeOnly, lazy }: Module['imports'][number]): boolean {
+  if (!file.startsWith('features/') || !(typeOnly || lazy)) return false;
+  if (featureLayerOf(file) === 'declaration' || featureOf(file) === featureOf(target)) return true;
+  return typeOnly && featureOf(target) !== undefined && featureLayerOf(target) === 'config';
 }
 
 /** The imports that cross a border: who imports, and what, as the tables name both. */
@@ -97,7 +104,7 @@ function* crossings(
 }
 
 function allowedFor(from: string): readonly string[] {
-  return FEATURES[from]?.uses ?? CORE_EXCEPTIONS[from] ?? [];
+  return FEATURES.find(({ name }) => name === from)?.uses ?? CORE_EXCEPTIONS[from] ?? [];
 }
 
 export function checkFeatures(modules: readonly Module[]): BorderBreach[] {
@@ -107,6 +114,6 @@ export function checkFeatures(modules: readonly Module[]): BorderBreach[] {
 /** The entries of the tables that no import needs. `modules` must be all of src/. */
 export function unusedEntries(modules: readonly Module[]): string[] {
   const used = new Set(Array.from(crossings(modules), ({ from, to }) => `${from} -> ${to}`));
-  const importers = [...Object.keys(FEATURES), ...Object.keys(CORE_EXCEPTIONS)];
+  const importers = [...FEATURES.map(({ name }) => name), ...Object.keys(CORE_EXCEPTIONS)];
   return importers.flatMap((from) => allowedFor(from).map((to) => `${from} -> ${to}`)).filter((one) => !used.has(one));
 }

@@ -1,7 +1,6 @@
 // Puts the other folders together as one gateway. A gateway is a list of parts. Begin with parts.ts, which has that
 // list, and lifecycle.ts, which starts, changes and stops the parts.
-// The files here wire up the core. optional/ wires up what is loaded only when configured, manage/ serves REST, the
-// console and the commands, and features/ has what builds on a whole gateway, such as sites and the standby.
+// The files here wire up the core, web/ serves REST and the console, and feature-parts.ts runs what features declare.
 
 import type { AccessControl } from '../core/auth/chain.ts';
 import { BlockPool } from '../core/base/bytes/writer.ts';
@@ -11,7 +10,6 @@ import { Coalescer, type PausableLoop } from '../core/base/flow/coalescer.ts';
 import { Ledger } from '../core/base/flow/ledger.ts';
 import { Turn } from '../core/base/flow/turn.ts';
 import { budgetLog, type Log } from '../core/base/log/log.ts';
-import { REPEATED, STRANGERS } from '../core/base/log/messages.ts';
 import { RepeatedWarnings } from '../core/base/log/repeats.ts';
 import { Metrics } from '../core/base/metrics.ts';
 import type { Service } from '../core/base/service.ts';
@@ -36,6 +34,7 @@ import { namesByType } from './bridging.ts';
 import type { Config, Loaded, LogConfig } from './config/config.ts';
 import type { LoadKept } from './edits/kept.ts';
 import { type Common, type Degradation, faultOf, Lifecycle, type Part, started } from './lifecycle.ts';
+import { allLogIds } from './log-ids.ts';
 import { sessionLimits } from './options.ts';
 import { PartList } from './parts.ts';
 import type { ProgramTransports } from './program-transport.ts';
@@ -91,9 +90,10 @@ export class Gateway implements Service {
     const clock = new ResumedClock(parts.clock);
     const hasApi = (loaded.config.httpServer ?? loaded.config.site ?? parts.controlFolder ?? null) !== null;
     const tail = hasApi ? new LogTail(loaded.config.log.level, () => clock.now()) : null;
-    const budgeted = budgetLog(parts.log, () => clock.mono(), STRANGERS);
-    const happenings = new Happenings(clock);
-    this.repeats = new RepeatedWarnings(tail?.wrap(budgeted) ?? budgeted, clock, REPEATED);
+    const ids = allLogIds();
+    const budgeted = budgetLog(parts.log, () => clock.mono(), new Set(ids.strangers));
+    const happenings = new Happenings(clock, ids);
+    this.repeats = new RepeatedWarnings(tail?.wrap(budgeted) ?? budgeted, clock, new Set(ids.repeated));
     const log = tail === null ? this.repeats.log : happenings.wrap(this.repeats.log);
     const { metrics, ledger, turn } = this;
     const common = {
@@ -193,7 +193,7 @@ export class Gateway implements Service {
     const url = ({ kind, address }: Bound): string => `${kind}://${address}`;
     const mqtt = this.bound.map(url);
     const nng = bridges.list().flatMap((b) => b.endpoints.flatMap((e) => e.bound ?? []));
-    const proxy = this.list.proxies.proxies?.bound.map(url);
+    const proxy = this.list.offers.proxied?.bound.map(url);
     const web = this.list.web?.addresses;
     const ms = Math.round(clock.mono() - startedMs);
     // Logged regardless of level: scripts and people wait for it.

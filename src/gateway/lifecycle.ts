@@ -261,3 +261,21 @@ export function started<T>(made: T | null): T {
   if (made === null) throw new GatewayError('GW-STATE', 'the gateway is not running');
   return made;
 }
+
+/** A step of the start and its counterpart in the stop, which is left out if the start did not get that far. */
+export function startStop(name: string, start: () => void, stop: NonNullable<Part['stop']>): Part {
+  let isStarted = false;
+  const commit = (): void => {
+    if (!isStarted) start();
+    isStarted = true;
+  };
+  return {
+    name,
+    prepare: () => ({ commit }),
+    stop: (deadlineMs) => {
+      if (!isStarted) return;
+      isStarted = false;
+      return stop(deadlineMs);
+    },
+  };
+}

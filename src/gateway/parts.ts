@@ -16,15 +16,10 @@ import { AccountsPart } from '../features/accounts/part/part.ts';
 import { CutsPart } from '../features/dry-runs/part.ts';
 import type { Extensions } from '../features/plugins/extensions.ts';
 import type { ProgramHooks } from '../features/plugins/hooks.ts';
-import { ProxiesPart } from '../features/proxy/part/part.ts';
 import type { Happenings } from '../features/recording/happenings.ts';
 import { HistoryPart } from '../features/recording/part/part.ts';
 import { RulesControl } from '../features/rules/part/part.ts';
 import { SitesPart } from '../features/sites/part/part.ts';
-import { SparkplugPart } from '../features/sparkplug/part.ts';
-import { TablesPart } from '../features/tables/part.ts';
-import { TracingPart } from '../features/tracing/part.ts';
-import { WebhookPart } from '../features/webhook/part.ts';
 import type { ControlSocket } from '../tools/admin/http/control-socket.ts';
 import { AccessPart, sessionsPart } from './access.ts';
 import type { Addresses } from './addresses.ts';
@@ -32,7 +27,8 @@ import { BridgesPart, bridgeValues } from './bridging.ts';
 import { CertificatesPart } from './certificates.ts';
 import type { Config, Loaded, LogConfig } from './config/config.ts';
 import { EnginePart } from './engine.ts';
-import { type Common, type Degradation, faultOf, type Part, started } from './lifecycle.ts';
+import { featureParts, type Offers, type PartWiring } from './feature-parts.ts';
+import { type Common, type Degradation, faultOf, type Part, started, startStop } from './lifecycle.ts';
 import { Listeners } from './listeners.ts';
 import { LoadPart, loopTimes } from './load.ts';
 import { QueuesPart } from './queues.ts';
@@ -71,14 +67,10 @@ export interface Surroundings {
 }
 
 export class PartList {
-  readonly tracing: TracingPart;
   readonly access: AccessPart;
   readonly engine: EnginePart;
   readonly accounts: AccountsPart;
   readonly history: HistoryPart;
-  readonly sparkplug: SparkplugPart;
-  readonly webhook: WebhookPart;
-  readonly tables: TablesPart;
   readonly rules: RulesControl;
   readonly bridges: BridgesPart;
   readonly sites: SitesPart;
@@ -88,10 +80,11 @@ export class PartList {
   readonly certificates: CertificatesPart;
   readonly load: LoadPart;
   readonly listeners: Listeners;
-  readonly proxies: ProxiesPart;
+  readonly offers: Offers = { receivers: new Map() };
   web: Web | null = null;
   private hooks: ProgramHooks | null = null;
   private readonly around: Surroundings;
+  private readonly wiring: PartWiring;
   private readonly startedMono: number;
 
   constructor(around: Surroundings) {
@@ -102,31 +95,26 @@ export class PartList {
     const access = (): AccessControl => this.access.control;
     const hooks = (): ProgramHooks | null => this.hooks;
     const taps = new Taps();
-    this.tracing = new TracingPart(common);
+    const { offers } = this;
+    this.wiring = { ...common, broker, access, addresses, tlsPeers, offers };
+    offers.receivers.set(NNG_KIND, (name) => this.bridges.supervisor?.senderOf(name)?.target);
     this.access = new AccessPart({ ...common, hooks, folder: current.folder });
     this.engine = new EnginePart({
       ...common,
       access,
       hooks,
       revoked: () => this.access.revoked,
-      traced: () => this.tracing.options,
+      traced: () => offers.engineOptions ?? {},
       sysValues: () => (this.bridges.supervisor === null ? [] : bridgeValues(this.bridges.supervisor)),
     });
     this.accounts = new AccountsPart(common, access, broker);
     this.history = new HistoryPart({ ...common, happenings, broker });
-    this.sparkplug = new SparkplugPart(common, broker);
-    this.webhook = new WebhookPart(common, broker);
-    this.tables = new TablesPart(common, broker);
     this.rules = new RulesControl({
       ...common,
       broker,
       taps,
-      receivers: [
-        this.webhook,
-        this.tables,
-        { kind: NNG_KIND, find: (name) => this.bridges.supervisor?.senderOf(name)?.target },
-      ],
-      decoder: () => this.sparkplug.service,
+      findReceiver: ({ kind, name }) => offers.receivers.get(kind)?.(name),
+      decoder: () => offers.decoder ?? null,
       editor: current,
     });
     this.queues = new QueuesPart(common, broker);
@@ -144,7 +132,7 @@ export class PartList {
       certificates: () => this.certificates.watch.list(),
       api: () => started(this.web).auditedApi(),
       bridges,
-      proxies: () => this.proxies.proxies,
+      proxies: () => offers.proxied ?? null,
     });
     const fetching = (bridge: string): void => this.rules.fetches.begin(bridge);
     this.bridges = new BridgesPart({ ...common, broker, taps, fetching, native, channelUser: this.sites });
@@ -161,7 +149,6 @@ export class PartList {
       lateLogins: () => access().lateLogins,
     });
     this.listeners = new Listeners({ ...common, addresses, tlsPeers, broker, access });
-    this.proxies = new ProxiesPart({ ...common, addresses, tlsPeers, broker, access });
   }
 
   /** Takes no new input, and lets what is under way finish while all its receivers still listen. */
@@ -192,8 +179,7 @@ export class PartList {
         },
       },
       this.access,
-      // Outlives the broker, so that its last spans are exported too.
-      this.tracing,
+      ...featureParts('observer', this.wiring),
       this.engine,
       {
         name: 'store',
@@ -208,11 +194,9 @@ export class PartList {
       this.accounts,
       sessionsPart(this.access, broker),
       this.cuts,
-      // These five outlive the bridges that feed them, and subscribe before any message comes in.
+      // These outlive the bridges that feed them, and subscribe before any message comes in.
       this.history,
-      this.sparkplug,
-      this.webhook,
-      this.tables,
+      ...featureParts('receiver', this.wiring),
       this.rules,
       // It is there before its bridge connects.
       this.sites,
@@ -246,12 +230,7 @@ export class PartList {
       },
       this.load,
       this.listeners,
-      this.proxies,
-      startStop(
-        'sparkplug state',
-        () => this.sparkplug.service?.announce(true),
-        () => this.sparkplug.service?.announce(false),
-      ),
+      ...featureParts('door', this.wiring),
       addresses,
       {
         name: 'descriptors',
@@ -336,14 +315,13 @@ export class PartList {
       queues: this.queues,
       overload: () => this.load.overload,
       listening: () => addresses.pending().length === 0,
-      proxies: () => this.proxies.proxies,
       certificates: () => this.certificates.watch.list(),
       past: () => this.history.past,
       sites: {
         report: () => this.sites.agent?.facts.report() ?? null,
         list: () => this.sites.collector?.roster.rows() ?? null,
       },
-      sparkplug: this.sparkplug.access(() => current.config),
+      offers: this.offers,
     });
   }
 }
@@ -363,22 +341,4 @@ function packagesPart({ log }: Common): Part {
 
 function needsWeb({ httpServer, metrics, site }: Config): boolean {
   return (httpServer ?? metrics ?? site) !== null;
-}
-
-/** A step of the start and its counterpart in the stop, which is left out if the start did not get that far. */
-function startStop(name: string, start: () => void, stop: NonNullable<Part['stop']>): Part {
-  let isStarted = false;
-  const commit = (): void => {
-    if (!isStarted) start();
-    isStarted = true;
-  };
-  return {
-    name,
-    prepare: () => ({ commit }),
-    stop: (deadlineMs) => {
-      if (!isStarted) return;
-      isStarted = false;
-      return stop(deadlineMs);
-    },
-  };
 }

@@ -1,23 +1,16 @@
-// Adapts the transports for the listeners, sp/, bridge/ and proxy/. TLS and WebSocket are loaded on first use. The main
+// Adapts the transports for the listeners, sp/ and bridge/. TLS and WebSocket are loaded on first use. The main
 // entry point into the files of transport/.
 import { GatewayError } from '../core/base/errors.ts';
-import { hasClientId, mayBeConnect, onlyConnects } from '../core/mqtt/codec/hint.ts';
-import { lookupHost } from '../core/outbound/lookup.ts';
+import { hasClientId, onlyConnects } from '../core/mqtt/codec/hint.ts';
 import type { ListenTarget, ProgramTarget, Transports } from '../core/sp/transports.ts';
-import { parseHostPort } from '../core/transport/address.ts';
-import { ACCEPT_RESERVE, Descriptors, DIAL_RESERVE } from '../core/transport/descriptors.ts';
-import { type DialOptions, dial } from '../core/transport/dial.ts';
+import { ACCEPT_RESERVE, Descriptors } from '../core/transport/descriptors.ts';
+import { dial } from '../core/transport/dial.ts';
 import { listenMemory, type MemoryNetwork } from '../core/transport/memory.ts';
-import { encodeProxyHeader } from '../core/transport/proxy-line.ts';
-import { withPushback } from '../core/transport/pushback.ts';
-import { LargeBuffers } from '../core/transport/read-buffers.ts';
 import { listenTcp } from '../core/transport/tcp.ts';
 import type { listenTls } from '../core/transport/tls/tls.ts';
 import type { Bound, Listener, ListenerOptions, TlsServerOptions } from '../core/transport/transport.ts';
 import { listenUnix } from '../core/transport/unix.ts';
 import type { listenWs } from '../core/transport/ws/listener.ts';
-import { watchedFiles } from '../features/proxy/part/watched-files.ts';
-import type { ListenAt, ProxyTransports } from '../features/proxy/proxy.ts';
 import type { MqttParts } from '../features/uplinks/options.ts';
 import type { ListenerConfig, TlsNameConfig } from './config/listeners.ts';
 import { dialProgram, ProgramListener, type ProgramTransports } from './program-transport.ts';
@@ -41,12 +34,15 @@ class LazyListener implements Listener {
   }
 }
 
-function lazyTls(options: Parameters<typeof listenTls>[0]): Listener {
+export function lazyTls(options: Parameters<typeof listenTls>[0]): Listener {
   return new LazyListener(async () => (await import('../core/transport/tls/tls.ts')).listenTls(options));
 }
 
 /** For MQTT, unless `subprotocols` are given. */
-function lazyWs(options: Omit<Parameters<typeof listenWs>[0], 'subprotocols'>, subprotocols?: string[]): Listener {
+export function lazyWs(
+  options: Omit<Parameters<typeof listenWs>[0], 'subprotocols'>,
+  subprotocols?: string[],
+): Listener {
   return new LazyListener(async () => {
     const { listenWs, MQTT_SUBPROTOCOLS } = await import('../core/transport/ws/listener.ts');
     return listenWs({ ...options, subprotocols: subprotocols ?? MQTT_SUBPROTOCOLS });
@@ -133,53 +129,6 @@ export function checkDescriptors(listenerCount: number, descriptors = new Descri
     `${free} of ${limit} are free and ${ACCEPT_RESERVE} are reserved: ` +
       'no client could connect (raise ulimit -n, LimitNOFILE of the service)',
   );
-}
-
-/** The error that the operating system would soon return. */
-const OUT_OF_DESCRIPTORS = Object.freeze({ code: 'EMFILE' });
-
-/** Transports for the proxy. */
-export function proxyTransports(): ProxyTransports {
-  const descriptors = new Descriptors();
-  const contexts: DialOptions['contexts'] = new Map();
-  const mayOpen = (): void => {
-    if (descriptors.short(DIAL_RESERVE))
-      throw new GatewayError('TRANSPORT-DIAL', 'out of file descriptors', OUT_OF_DESCRIPTORS);
-  };
-  return {
-    listen: proxyListener,
-    buffers: new LargeBuffers(),
-    descriptorLimit: descriptors.limit,
-    dial: async (target, options) => {
-      mayOpen();
-      return dial(target, { ...options, contexts });
-    },
-    resolve: (host) => lookupHost(host),
-    bindDatagrams: async (host, port) => (await import('../core/transport/udp.ts')).bindUdp(host, port),
-    connectDatagrams: async (address, port) => {
-      mayOpen();
-      return (await import('../core/transport/udp.ts')).connectUdp(address, port);
-    },
-    query: async (name, type, options) =>
-      (await import('../core/transport/dns-query.ts')).queryDns(name, type, options),
-    get: async (url, options) => (await import('../core/outbound/http.ts')).httpGet(url, options),
-    files: watchedFiles,
-    pushBack: withPushback,
-    proxyHeader: (version, client) =>
-      client === null
-        ? encodeProxyHeader(version, null, null)
-        : encodeProxyHeader(version, parseHostPort(client.remote), parseHostPort(client.local), client.tls),
-  };
-}
-
-function proxyListener(at: ListenAt, options: ListenerOptions): Listener {
-  const { host, port, tls, tlsNames, web } = at;
-  const isWanted: ListenerOptions['isWanted'] = (sent, overtaken) =>
-    !onlyConnects(sent) && !(overtaken && mayBeConnect(sent, 0, sent.length));
-  const plain = { ...options, host, port, isWanted };
-  const secure = tls === null ? null : { ...plain, tls, names: namesOf(tls, tlsNames) };
-  if (web !== null) return lazyWs({ ...(secure ?? plain), path: web.paths?.[0] ?? '/mqtt', ...web });
-  return secure === null ? listenTcp(plain) : lazyTls(secure);
 }
 
 /** Dialling for MQTT bridges. */

@@ -8,6 +8,8 @@ import { missing, operationOf, picture } from '../harness/browser.ts';
 import { freePort } from '../harness/port.ts';
 import { press, SKIPPED, save, sees, visits } from './console-visit.ts';
 
+const ROUTES = await allRoutes();
+
 /** NanoMQ's paths, and what only `ctl` calls. */
 const NOT_IN_CONSOLE = /^\w+ \/(bridges|restart|config\/patch)/;
 
@@ -127,8 +129,7 @@ describe.skipIf(missing !== null)(`a change in the console${SKIPPED}`, { timeout
     await save(page);
     await remove('Remove user ann');
 
-    const offered = allRoutes(undefined)
-      .filter(({ query = {} }) => 'dry_run' in query)
+    const offered = ROUTES.filter(({ query = {} }) => 'dry_run' in query)
       .map(({ method, path }) => `${method} ${path.replace('/api/v4', '')}`)
       .filter((id) => !NOT_IN_CONSOLE.test(id));
     expect([...new Set(sent)].sort()).toEqual(offered.sort());

@@ -120,7 +120,8 @@ it.each(['src/tools/cli/run.ts', 'src/features/rules/engine.ts'])(
 
 it('every start needs no importer, and nothing of accounts, tokens or SCRAM', async () => {
   const files = await staticImportsOf('src/tools/cli/run.ts');
-  const optional = /mosquitto-import\/|keyvalue|(accounts|jwt|scram)\/(?!part)|credentials\/accounts|account-commands/;
+  const optional =
+    /mosquitto-import\/|keyvalue|(accounts|jwt|scram)\/(?!part|feature)|credentials\/accounts|account-commands/;
   // What recognises a mosquitto.conf, and the secret that the chain owns.
   const detection = ['bridge', 'detect', 'general', 'lines', 'listener', 'option', 'options'];
   expect(files.filter((file) => optional.test(file)).sort()).toEqual([

@@ -387,7 +387,7 @@ describe('rules by REST and ctl', () => {
     const io = fakeIo('');
     const env = { TIDEGATE_URL: url, TIDEGATE_USER: 'admin', TIDEGATE_PASSWORD: 'a-long-password' };
     const program = new Command('tidegate').exitOverride().enablePositionalOptions();
-    registerCtl(program, { io, exit: () => {} }, env, false);
+    await registerCtl(program, { io, exit: () => {} }, env, false);
     await program.parseAsync(['ctl', ...words], { from: 'user' });
     return io.stdout.text();
   };

@@ -64,8 +64,10 @@ function ctl(...words: string[]) {
   const io = fakeIo();
   const program = new Command('tidegate').exitOverride().enablePositionalOptions();
   const env = { TIDEGATE_URL: url, TIDEGATE_USER: 'admin', TIDEGATE_PASSWORD: 'right-Pw' };
-  registerCtl(program, { io, exit: () => {} }, env, false);
-  return { io, done: program.parseAsync(['ctl', ...words], { from: 'user' }).then(() => io.stdout.text()) };
+  const done = registerCtl(program, { io, exit: () => {} }, env, false)
+    .then(() => program.parseAsync(['ctl', ...words], { from: 'user' }))
+    .then(() => io.stdout.text());
+  return { io, done };
 }
 
 test.each([

@@ -49,7 +49,7 @@ async function start(conf: string) {
     const io = fakeIo();
     const program = new Command('tidegate').exitOverride().enablePositionalOptions();
     const env = { TIDEGATE_URL: url, TIDEGATE_USER: 'admin', TIDEGATE_PASSWORD: 'right-Pw' };
-    registerCtl(program, { io, exit: () => {} }, env, false);
+    await registerCtl(program, { io, exit: () => {} }, env, false);
     await program.parseAsync(['ctl', ...words], { from: 'user' });
     return io.stdout.text();
   };

@@ -11,6 +11,7 @@ import { expect } from 'vitest';
 import { allRoutes } from '../../src/tools/admin/api/routes.ts';
 import { loadPages } from '../../src/tools/admin/http/pages.ts';
 
+const ROUTES = await allRoutes();
 const PROGRAM = '/usr/bin/chromium';
 
 /** Why browser tests cannot run here, null when they can. */
@@ -55,7 +56,7 @@ export async function open(browser: Browser, url: string, more: BrowserContextOp
 /** The operation that a request calls, as in "PUT /rules/{name}", and whether it has a dry run. */
 export function operationOf(request: Request): { readonly id: string; readonly hasDryRun: boolean } | undefined {
   const { pathname } = new URL(request.url());
-  const route = allRoutes(undefined).find(
+  const route = ROUTES.find(
     ({ method, path }) =>
       method === request.method() && new RegExp(`${path.replace(/\{\w+\}/g, '[^/]+')}$`).test(pathname),
   );

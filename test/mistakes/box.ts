@@ -78,7 +78,7 @@ export class PackagedBox {
     const exit = (code: number): void => {
       this.exitCode = code;
     };
-    registerCtl(program, { io, exit }, this.env, false);
+    await registerCtl(program, { io, exit }, this.env, false);
     await program.parseAsync(['ctl', ...line.split(' ')], { from: 'user' });
     return io.stdout.text() + io.stderr.text();
   }

@@ -136,6 +136,17 @@ describe('borders', () => {
     expect(one({ 'features/unknown/a.ts': FN })).toContain('no row');
   });
 
+  it('let a declaration load only its keys with it', () => {
+    const lazy = "export const f = () => import('./part.ts');\n";
+    expect(breaches({ 'features/proxy/feature.ts': uses('./keys.ts') })).toEqual([]);
+    expect(breaches({ 'features/proxy/feature.ts': lazy })).toEqual([]);
+    expect(one({ 'features/proxy/feature.ts': uses('./part.ts') })).toContain('may not depend on gateway/');
+  });
+
+  it('keep the core from reading the list of features', () => {
+    expect(one({ 'core/auth/a.ts': uses('../../features/features.ts') })).toContain('the core may not import');
+  });
+
   it('name an entry that no import needs', () => {
     const modules = [read('features/tables/part.ts', uses('../rules/b.ts'))];
     expect(unusedEntries([])).toContain('tables -> rules');

@@ -3,10 +3,11 @@
 
 import { PHRASES } from '../../core/base/text/phrases.ts';
 import type { BridgeOptions, MqttBridgeOptions } from '../../core/bridge/bridge.ts';
-import type { Config } from '../../gateway/config/config.ts';
 import { bridgeOptions } from '../../gateway/options.ts';
 import type { ProbeStep } from '../../tools/admin/admin.ts';
-import { type Finding, Findings } from '../../tools/cli/doctor/finding.ts';
+import { type Examination, type Finding, Findings } from '../../tools/cli/doctor/finding.ts';
+import { hasUnknownGateway } from '../../tools/cli/doctor/ports.ts';
+import { runningUplinks } from '../uplinks/doctor.ts';
 import { type ExistingUplink, endangered, provingLink } from './existing.ts';
 import { probeNngBridge } from './nng.ts';
 import { probeMqttBridge } from './probe.ts';
@@ -14,16 +15,18 @@ import { probeMqttBridge } from './probe.ts';
 /** Concurrent tests. */
 const AT_ONCE = 8;
 
-export interface PeersContext {
+interface PeersContext extends Pick<Examination, 'announce'> {
   /** Whether a gateway runs on this machine. */
   readonly running: boolean;
   /** Its MQTT bridges; null = it cannot be asked. */
   readonly uplinks: readonly ExistingUplink[] | null;
-  /** Shows a note at once, while the findings come at the end. */
-  readonly announce: (text: string) => void;
 }
 
-export async function checkPeers(config: Config, context: PeersContext): Promise<Finding[]> {
+export async function checkPeers({ loaded, gateways, others, announce }: Examination): Promise<Finding[]> {
+  const { config } = loaded;
+  const pids = gateways.map(({ pid }) => pid);
+  const uplinks = hasUnknownGateway(config, pids) ? null : await runningUplinks(loaded, gateways, others);
+  const context: PeersContext = { running: pids.length > 0, uplinks, announce };
   const wanted = bridgeOptions(config).filter((one) => one.enable);
   const all: Finding[][] = [];
   for (let i = 0; i < wanted.length; i += AT_ONCE) {

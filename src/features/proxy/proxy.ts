@@ -17,7 +17,8 @@ import type {
   ReadBuffers,
   TlsServerOptions,
 } from '../../core/transport/transport.ts';
-import type { Given, ProxyConfig, UpstreamConfig } from '../../gateway/config/config.ts';
+import type { Given } from '../../gateway/config/config.ts';
+import type { ProxyConfig, UpstreamConfig } from './keys/config.ts';
 
 // The options are the keys of keys/schema.ts and upstreams.ts, where they are documented.
 export type ProxyOptions = Given<Omit<ProxyConfig, 'bind'>>;

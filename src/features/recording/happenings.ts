@@ -4,17 +4,14 @@
 
 import type { Clock, Timer } from '../../core/base/clock.ts';
 import type { Fields, Log } from '../../core/base/log/log.ts';
-import { MESSAGES, type MsgId } from '../../core/base/log/messages.ts';
+import type { EventKind, LogIds, MsgId } from '../../core/base/log/messages.ts';
 import { brief } from '../../core/base/text/brief.ts';
 import type { Broker } from '../../core/broker/broker.ts';
 import type { Archive } from './protocol.ts';
 import type { EventQuery, EventRow, NewEvent } from './recording.ts';
 import { Unwritten } from './unwritten.ts';
 
-export const EVENT_KINDS = ['gateway', 'configuration', 'bridge', 'alarm', 'login', 'clients'] as const;
-export type EventKind = (typeof EVENT_KINDS)[number];
-
-/** Log lines to keep, with their kind. Lines caused by unknown clients appear only as totals. */
+/** Log lines to keep, besides those that features name. Lines caused by unknown clients appear only as totals. */
 const KINDS: ReadonlyMap<MsgId, EventKind> = new Map<MsgId, EventKind>([
   ['GW-READY', 'gateway'],
   ['GW-RESTART', 'gateway'],
@@ -28,21 +25,14 @@ const KINDS: ReadonlyMap<MsgId, EventKind> = new Map<MsgId, EventKind>([
   ['WEB-CHANGE', 'configuration'],
   ['WEB-NOT-CHANGED', 'configuration'],
   ['AUTH-CHANGE', 'configuration'],
-  ['PXY-DRAIN', 'configuration'],
-  ['PXY-DISCOVERED', 'configuration'],
   ['NNG-STATE', 'bridge'],
   ['MQB-STATE', 'bridge'],
   ['NNG-DROPPED', 'bridge'],
-  ['MQB-DROPPED', 'bridge'],
-  ['MQB-REFUSED', 'bridge'],
   ['NNG-LOOP', 'bridge'],
-  ['MQB-LOOP', 'bridge'],
-  ['MQB-LOOP-PAUSED', 'bridge'],
   ['BRG-DENIED', 'bridge'],
   ['WEB-LOGIN', 'login'],
   ['WEB-LOCKED', 'login'],
   ['AUTH-LOCKED', 'login'],
-  ['SITE-DUPLICATE', 'alarm'],
   ['GW-BUDGET', 'alarm'],
   ['LSN-FAILED', 'alarm'],
   ['LSN-FULL', 'alarm'],
@@ -51,17 +41,11 @@ const KINDS: ReadonlyMap<MsgId, EventKind> = new Map<MsgId, EventKind>([
   ['SES-CONTEST', 'alarm'],
   ['SES-LIMIT', 'alarm'],
   ['SES-QUEUE-FULL', 'alarm'],
-  ['BRK-REDIS', 'alarm'],
   ['AUTH-SOURCE-DOWN', 'alarm'],
   ['AUTH-SOURCE-UP', 'alarm'],
   ['AUTH-NOT-KEPT', 'alarm'],
   ['AUTH-WARNING', 'alarm'],
-  ['PLUGIN-FAILED', 'alarm'],
-  ['PLUGIN-SLOW', 'alarm'],
   ['HOOK-FAILED', 'alarm'],
-  ['HOOK-DROPPED', 'alarm'],
-  ['HOOK-DOWN', 'alarm'],
-  ['HOOK-UP', 'alarm'],
   ['TLS-EXPIRES', 'alarm'],
   ['GW-STALLED', 'alarm'],
   ['GW-NOTHING-TAKEN', 'alarm'],
@@ -72,23 +56,6 @@ const KINDS: ReadonlyMap<MsgId, EventKind> = new Map<MsgId, EventKind>([
   ['STO-FAILED', 'alarm'],
   ['STO-ROOM', 'alarm'],
   ['STO-LOST', 'alarm'],
-  ['ARC-DAMAGED', 'alarm'],
-  ['ARC-FAILED', 'alarm'],
-  ['ARC-SHORT', 'alarm'],
-  ['ARC-RECOVERED', 'alarm'],
-  ['REC-MISSED', 'alarm'],
-  ['RULE-ERROR', 'alarm'],
-  ['RULE-LOOP', 'alarm'],
-  ['PXY-FAILED', 'alarm'],
-  ['PXY-UNREACHABLE', 'alarm'],
-  ['PXY-REACHABLE', 'alarm'],
-  ['PXY-RESTS', 'alarm'],
-  ['PXY-HEALTHY', 'alarm'],
-  ['PXY-UNHEALTHY', 'alarm'],
-  ['PXY-LOOKUP', 'alarm'],
-  ['PXY-DISCOVERY', 'alarm'],
-  ['PXY-DISCOVERY-BACK', 'alarm'],
-  ['PXY-TOPICS-LOST', 'alarm'],
   ['GW-INTERNAL', 'alarm'],
 ]);
 
@@ -114,6 +81,7 @@ interface Sums {
 
 export class Happenings {
   private readonly clock: Pick<Clock, 'now' | 'every'>;
+  private readonly ids: LogIds;
   /** Oldest first. Without an archive, this is the entire history. */
   private readonly rows: EventRow[] = [];
   private readonly waiting = new Unwritten<NewEvent>(MOST_ROWS);
@@ -123,15 +91,16 @@ export class Happenings {
   private minute = new Map<MsgId, number>();
   private sums: Sums = { connected: 0, disconnected: 0, refused: 0, reasons: new Map() };
 
-  constructor(clock: Pick<Clock, 'now' | 'every'>) {
+  constructor(clock: Pick<Clock, 'now' | 'every'>, ids: LogIds) {
     this.clock = clock;
+    this.ids = ids;
   }
 
   /** Returns the log to use in place of `log`. */
   wrap(log: Log): Log {
     return (level, msgid, fields) => {
       log(level, msgid, fields);
-      const kind = KINDS.get(msgid);
+      const kind = this.kindOf(msgid);
       if (kind !== undefined) this.line(kind, level, msgid, fields);
     };
   }
@@ -186,11 +155,15 @@ export class Happenings {
 
   // ---- inside
 
+  private kindOf(msgid: MsgId): EventKind | undefined {
+    return KINDS.get(msgid) ?? this.ids.events?.[msgid];
+  }
+
   private line(kind: EventKind, level: string, msgid: MsgId, fields: Fields | undefined): void {
     const seen = (this.minute.get(msgid) ?? 0) + 1;
     this.minute.set(msgid, seen);
     if (seen > MOST_A_MINUTE) return;
-    this.add(kind, level, MESSAGES[msgid], { id: msgid, ...fields });
+    this.add(kind, level, this.ids.texts[msgid], { id: msgid, ...fields });
   }
 
   private add(kind: EventKind, level: string, text: string, fields: Fields): void {
@@ -213,8 +186,8 @@ export class Happenings {
     }
     for (const [msgid, seen] of this.minute) {
       if (seen <= MOST_A_MINUTE) continue;
-      const kind = KINDS.get(msgid) ?? 'alarm';
-      this.add(kind, 'warn', `${MESSAGES[msgid]}: ${seen - MOST_A_MINUTE} more times`, { id: msgid });
+      const kind = this.kindOf(msgid) ?? 'alarm';
+      this.add(kind, 'warn', `${this.ids.texts[msgid]}: ${seen - MOST_A_MINUTE} more times`, { id: msgid });
     }
     this.minute = new Map();
   }

@@ -9,7 +9,7 @@ import type { ArrivalTime } from '../../core/mqtt/arrival-time.ts';
 import type { Hold, Publication, Taker } from '../../core/mqtt/message.ts';
 import type { Qos } from '../../core/mqtt/packet.ts';
 import type { Journal } from '../../core/store/store.ts';
-import type { RuleConfig } from '../../gateway/config/config.ts';
+import type { RuleConfig } from './keys/config.ts';
 
 /** A receiver to which a rule sends without a topic. base/receivers.ts declares the kinds. */
 export interface RuleTarget {

@@ -8,9 +8,9 @@ import { readRegularFile } from '../../core/base/system/regular-file.ts';
 import { systemErrorText } from '../../core/base/system/system-error.ts';
 import { hasMoreValues } from '../../core/base/text/json.ts';
 import { decodeText } from '../../core/base/text/user-text.ts';
-import type { SiteConfig } from '../../gateway/config/config.ts';
 import type { Role } from '../../tools/admin/admin.ts';
 import { TEXT } from '../../tools/admin/http/schema.ts';
+import type { SiteConfig } from './keys/schema.ts';
 import { REQUEST, REQUEST_TYPE, readJson, type SigningKey, type SiteRequest, signingKey } from './protocol.ts';
 
 const HEADER = v.object({ typ: v.literal(REQUEST_TYPE), kid: TEXT });

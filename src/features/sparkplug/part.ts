@@ -1,41 +1,29 @@
-// The part that follows Sparkplug B nodes. Its code is loaded if it is enabled, which requires a restart.
+// The part that follows Sparkplug B nodes. Enabling it requires a restart.
 
-import type { Engine } from '../../core/broker/broker.ts';
-import type { Config } from '../../gateway/config/config.ts';
-import { type Common, type Part, type Prepared, type Transition, touches } from '../../gateway/lifecycle.ts';
-import type { Sparkplug } from './service.ts';
-import type { SparkplugAccess } from './sparkplug.ts';
+import type { PartWiring } from '../../gateway/feature-parts.ts';
+import { type Part, type Prepared, startStop, type Transition, touches } from '../../gateway/lifecycle.ts';
+import { Sparkplug } from './service.ts';
 
-export class SparkplugPart implements Part {
-  readonly name = 'sparkplug';
-  service: Sparkplug | null = null;
-  private readonly common: Common;
-  private readonly broker: () => Engine;
-
-  constructor(common: Common, broker: () => Engine) {
-    this.common = common;
-    this.broker = broker;
-  }
-
-  async prepare(transition: Transition): Promise<Prepared> {
+export function sparkplugPart(wiring: PartWiring): Part {
+  const { offers, cluster } = wiring;
+  const prepare = (transition: Transition): Prepared => {
     const { sparkplug } = transition.next.config;
     if (transition.before !== null)
-      return touches(transition, 'sparkplug') ? { commit: () => this.service?.apply(sparkplug) } : {};
-    if (!sparkplug.enable) return {};
-    const { Sparkplug } = await import('./service.ts');
-    const service = new Sparkplug(sparkplug, { ...this.common, broker: this.broker() });
-    this.service = service;
+      return touches(transition, 'sparkplug') ? { commit: () => offers.sparkplug?.apply(sparkplug) } : {};
+    if (!sparkplug.enable || cluster?.role === 'standby') return {};
+    const service = new Sparkplug(sparkplug, { ...wiring, broker: wiring.broker() });
+    offers.sparkplug = service;
+    offers.decoder = service;
     return { commit: () => service.start() };
-  }
+  };
+  return { name: 'sparkplug', prepare };
+}
 
-  /** For REST and console. */
-  access(config: () => Config): SparkplugAccess {
-    return {
-      control: this.service,
-      preview: async (topic, payload, time) => {
-        const { preview } = await import('./reading.ts');
-        return preview(payload, this.service?.catalogAt(topic, time) ?? null, config().sparkplug.maxPayload);
-      },
-    };
-  }
+/** The gateway says that it is online only while clients can connect. */
+export function statePart({ offers }: PartWiring): Part {
+  return startStop(
+    'sparkplug state',
+    () => offers.sparkplug?.announce(true),
+    () => offers.sparkplug?.announce(false),
+  );
 }

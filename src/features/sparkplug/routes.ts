@@ -57,7 +57,7 @@ const DECODED = v.object({ message: v.nullable(PREVIEW), error: v.nullable(TEXT)
 
 const TRACKED = {
   errors: ['sparkplug'],
-  find: ({ sparkplug }: RouteParts) => sparkplug?.control ?? fail('sparkplug'),
+  find: ({ offers }: RouteParts) => offers.sparkplug ?? fail('sparkplug'),
 } as const;
 
 function listing<Row extends JsonObject, More>(
@@ -78,8 +78,8 @@ export const SPARKPLUG_ROUTES = [
     text: 'whether Sparkplug B is tracked, and the host applications',
     role: 'viewer',
     reply: { data: SPARKPLUG_STATUS },
-    handle: (_, { sparkplug }) => ({
-      data: { enabled: Boolean(sparkplug?.control), hosts: sparkplug?.control?.hosts() ?? [] },
+    handle: (_, { offers: { sparkplug } }) => ({
+      data: { enabled: sparkplug !== undefined, hosts: sparkplug?.hosts() ?? [] },
     }),
   }),
   route('GET /sparkplug/nodes', {
@@ -96,9 +96,9 @@ export const SPARKPLUG_ROUTES = [
     query: { device: parameter('a device of the edge node, instead of the node itself', TEXT, ''), ...NAME_LIST_QUERY },
     reply: paged(LATEST_METRIC),
     errors: ['sparkplug', 'edgeNode'],
-    find: ({ sparkplug }, { params: { group, node }, query }) =>
-      sparkplug?.control
-        ? (sparkplug.control.find({ group, node, device: query.get('device') ?? '' }) ?? fail('edgeNode'))
+    find: ({ offers: { sparkplug } }, { params: { group, node }, query }) =>
+      sparkplug
+        ? (sparkplug.find({ group, node, device: query.get('device') ?? '' }) ?? fail('edgeNode'))
         : fail('sparkplug'),
     handle: ({ query, found: entity }) =>
       listing(entity.listMetrics(), query, { stale: entity.row().state !== 'online' }),
@@ -126,10 +126,13 @@ export const SPARKPLUG_ROUTES = [
     reply: { data: DECODED },
     errors: ['sparkplug'],
     quiet: true,
-    find: ({ sparkplug }) => sparkplug ?? fail('sparkplug'),
-    handle: async ({ body, found: sparkplug }, { clock }) => {
+    find: ({ config }) => config.current().sparkplug ?? fail('sparkplug'),
+    // It decodes even if Sparkplug is not enabled, but then knows no aliases.
+    handle: async ({ body, found: { maxPayload } }, { clock, offers }) => {
+      const { preview } = await import('./reading.ts');
       const payload = Buffer.from(body.payload_base64, 'base64');
-      const found = await sparkplug.preview(body.topic, payload, body.time ?? clock.now());
+      const catalog = offers.sparkplug?.catalogAt(body.topic, body.time ?? clock.now()) ?? null;
+      const found = preview(payload, catalog, maxPayload);
       return { data: typeof found === 'string' ? { message: null, error: found } : { message: found, error: null } };
     },
   }),

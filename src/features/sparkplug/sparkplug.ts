@@ -74,10 +74,3 @@ export interface SparkplugControl {
   /** Sends the command Node Control/Rebirth; returns false if there is no subscriber. */
   rebirth(address: NodeAddress): boolean;
 }
-
-export interface SparkplugAccess {
-  /** null: not enabled. */
-  readonly control: SparkplugControl | null;
-  /** Decodes a message that arrived at `time`, even if Sparkplug is disabled. Returns a string on error. */
-  preview(topic: string, payload: Uint8Array, time: number): Promise<Preview | string>;
-}

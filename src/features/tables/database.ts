@@ -1,7 +1,7 @@
 // What a kind of database must do for one table. writer.ts does everything that the kinds have in common.
 
 import { TIME } from '../../core/base/row.ts';
-import type { TableConfig } from '../../gateway/config/config.ts';
+import type { TableConfig } from '../rules/keys/config.ts';
 import type { Upsert } from './newest.ts';
 
 export type ServerSettings = Pick<TableConfig, 'url' | 'table' | 'password' | 'passwordFile' | 'tls'>;

@@ -14,7 +14,7 @@ import { readRegularFile } from '../../core/base/system/regular-file.ts';
 import { decodeSecret } from '../../core/base/text/user-text.ts';
 import { HttpClient, type HttpResult } from '../../core/outbound/http.ts';
 import { retryAfterMs } from '../../core/outbound/retry.ts';
-import type { TableConfig } from '../../gateway/config/config.ts';
+import type { TableConfig } from '../rules/keys/config.ts';
 import type { ParsedRow } from './binder.ts';
 import { SERVER_LIMITS, type ServerSettings } from './database.ts';
 import { type FieldList, type FieldMemory, FieldTypes } from './field-types.ts';

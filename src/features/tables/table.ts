@@ -9,7 +9,7 @@ import type { ArrivalTime } from '../../core/mqtt/arrival-time.ts';
 import { Message, type Publication, UNHURRIED } from '../../core/mqtt/message.ts';
 import { limitsOf, type Queue, type QueueDrop } from '../../core/queue/queue.ts';
 import { QueueSink } from '../../core/sink/sink.ts';
-import type { TableConfig } from '../../gateway/config/config.ts';
+import type { TableConfig } from '../rules/keys/config.ts';
 import type { FillingRule, RuleTarget } from '../rules/rules.ts';
 import { Ageing } from './ageing.ts';
 import type { TableNotice } from './notices.ts';

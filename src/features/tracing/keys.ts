@@ -1,12 +1,20 @@
 // The keys of tracing: each once, with type, default and text. Data for config/schema/schema.ts; to add a key, add a
 // row here and run `make docs`.
 
-import { maskUrl } from '../../core/base/net/url.ts';
+import { isLoopback } from '../../core/base/net/networks.ts';
+import { hostOf, maskUrl } from '../../core/base/net/url.ts';
+import { checkService, tlsClient } from '../../gateway/config/build/values.ts';
+import type { TlsClientConfig } from '../../gateway/config/listeners.ts';
+import type { Position } from '../../gateway/config/problem.ts';
 import { needRestart, optional, pairs } from '../../gateway/config/schema/blocks.ts';
+import { type Effective, effective } from '../../gateway/config/schema/effective.ts';
+import type { ValueOf } from '../../gateway/config/schema/key.ts';
 import { duration, flag, int, masked, real, text } from '../../gateway/config/schema/keys.ts';
 import { SECRET_HEADER, TLS_CLIENT } from '../../gateway/config/schema/listeners.ts';
 import { PROXY_URL } from '../../gateway/config/schema/outbound.ts';
+import type { CheckedRoot } from '../../gateway/config/schema/schema.ts';
 import { ALWAYS, HTTPS, isSet } from '../../gateway/config/schema/when.ts';
+import type { Sink } from '../../gateway/config/sink.ts';
 import { urlHostProblem } from '../../gateway/config/values.ts';
 
 /** All require a restart: they determine which router is used. */
@@ -84,3 +92,23 @@ export const TRACING = optional(KEYS, {
   unknown: 'error',
   text: 'Traces of individual messages and metrics for an OpenTelemetry collector. Off without this block.',
 });
+
+export type TracingConfig = Omit<NonNullable<Effective<ValueOf<typeof TRACING>>>, 'enable' | 'tls'> & {
+  readonly tls: TlsClientConfig | null;
+  readonly source: Position;
+};
+
+const NOT_TRACED = 'traces no messages (metrics alone: ratio = 0, parents = false)';
+
+export function buildTracing(root: CheckedRoot, sink: Sink): TracingConfig | null {
+  const { tracing } = root;
+  if (tracing === null || !tracing.enable) return null;
+  checkService(tracing, sink);
+  const isPlain = tracing.url.startsWith('http:') && URL.canParse(tracing.url);
+  if (tracing.headers.length > 0 && isPlain && !isLoopback(hostOf(new URL(tracing.url))))
+    sink.doubt(tracing, 'headers', 'headers cross the network in clear; https:// is safer');
+  if (root.broker.engine === 'aedes' && (tracing.ratio > 0 || tracing.parents))
+    sink.refuse(tracing, 'parents', `engine = aedes ${NOT_TRACED}; engine = native can`);
+  const { enable: _, ...keys } = effective(TRACING, tracing);
+  return { ...keys, tls: tracing.tls === null ? null : tlsClient(tracing.tls), source: sink.at(tracing) };
+}

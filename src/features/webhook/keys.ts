@@ -2,12 +2,19 @@
 // here and its code name to WebhookSettings of webhook.ts, then run `make docs`. Keys shared with NanoMQ keep its
 // names, units and meanings; those this gateway does not need are `ignored`.
 import { maskUrl } from '../../core/base/net/url.ts';
+import { checkService, tlsClient } from '../../gateway/config/build/values.ts';
+import type { TlsClientConfig } from '../../gateway/config/listeners.ts';
+import type { Position } from '../../gateway/config/problem.ts';
 import { block, ignored, list, optional, pairs } from '../../gateway/config/schema/blocks.ts';
+import { type Effective, effective } from '../../gateway/config/schema/effective.ts';
+import type { ValueOf } from '../../gateway/config/schema/key.ts';
 import { duration, flag, int, masked, text, word } from '../../gateway/config/schema/keys.ts';
 import { SECRET_HEADER, TLS_CLIENT } from '../../gateway/config/schema/listeners.ts';
 import { PROXY_URL } from '../../gateway/config/schema/outbound.ts';
 import { QUEUE } from '../../gateway/config/schema/queue.ts';
+import type { CheckedRoot } from '../../gateway/config/schema/schema.ts';
 import { ALWAYS, anyOf, HTTPS, is, isNot, where } from '../../gateway/config/schema/when.ts';
+import type { Sink } from '../../gateway/config/sink.ts';
 import { checkTopicFilter, urlHostProblem } from '../../gateway/config/values.ts';
 
 /** NanoMQ, too, accepts more names than it sends. */
@@ -114,3 +121,17 @@ export const WEBHOOK = optional(
   },
   { unknown: 'warn', text: 'Events sent to an HTTP service. Off without this block.' },
 );
+
+export type WebhookConfig = Omit<NonNullable<Effective<ValueOf<typeof WEBHOOK>>>, 'enable' | 'tls'> & {
+  /** null = system CAs, no client certificate. */
+  readonly tls: TlsClientConfig | null;
+  readonly source: Position;
+};
+
+export function buildWebhook(root: CheckedRoot, sink: Sink): WebhookConfig | null {
+  const { webhook } = root;
+  if (webhook === null || !webhook.enable) return null;
+  checkService(webhook, sink);
+  const own = effective(WEBHOOK, webhook);
+  return { ...own, tls: webhook.tls === null ? null : tlsClient(webhook.tls), source: sink.at(webhook) };
+}

@@ -1,28 +1,22 @@
-// The part that runs the webhook. Its code is loaded when one is configured, at a start or by a later change.
+// The part that runs the webhook.
 
 import { WEBHOOK_KIND } from '../../core/base/receivers.ts';
-import type { Engine } from '../../core/broker/broker.ts';
-import type { WebhookConfig } from '../../gateway/config/config.ts';
-import { type Common, type Part, type Prepared, type Transition, touches } from '../../gateway/lifecycle.ts';
-import type { Webhook } from './webhook.ts';
+import type { PartWiring } from '../../gateway/feature-parts.ts';
+import { type Part, type Prepared, type Transition, touches } from '../../gateway/lifecycle.ts';
+import type { WebhookConfig } from './keys.ts';
+import { Webhook } from './webhook.ts';
 
 /** Drain time for queued events when a change removes the webhook. */
 const DRAIN_MS = 1000;
 
 export class WebhookPart implements Part {
   readonly name = 'webhook';
-  readonly kind = WEBHOOK_KIND;
   private webhook: Webhook | null = null;
-  private readonly common: Common;
-  private readonly broker: () => Engine;
+  private readonly wiring: PartWiring;
 
-  constructor(common: Common, broker: () => Engine) {
-    this.common = common;
-    this.broker = broker;
-  }
-
-  find(): Webhook | undefined {
-    return this.webhook ?? undefined;
+  constructor(wiring: PartWiring) {
+    this.wiring = wiring;
+    wiring.offers.receivers.set(WEBHOOK_KIND, () => this.webhook ?? undefined);
   }
 
   async prepare(transition: Transition): Promise<Prepared> {
@@ -46,9 +40,8 @@ export class WebhookPart implements Part {
 
   /** Opens nothing and leaves stored events alone, so there is nothing to abort. */
   private async make(config: WebhookConfig): Promise<Webhook> {
-    const { Webhook } = await import('./webhook.ts');
-    const { clock, log, metrics } = this.common;
-    const webhook = new Webhook(config, { broker: this.broker(), clock, log, metrics });
+    const { broker, clock, log, metrics } = this.wiring;
+    const webhook = new Webhook(config, { broker: broker(), clock, log, metrics });
     await webhook.prepare();
     return webhook;
   }

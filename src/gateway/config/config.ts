@@ -4,13 +4,6 @@
 // This file has the result, and no other folder reads a configuration file. The result is frozen and has its defaults.
 // Sizes are in bytes, durations in milliseconds, and a limit of 0 means no limit unless its comment says otherwise.
 
-import type { ProxyConfig, UpstreamConfig } from '../../features/proxy/keys/config.ts';
-import type { RECORD } from '../../features/recording/keys.ts';
-import type { RuleConfig, TableConfig } from '../../features/rules/keys/config.ts';
-import type { REMOTE_CHANGES, SITE, SITES } from '../../features/sites/keys/schema.ts';
-import type { SPARKPLUG } from '../../features/sparkplug/keys.ts';
-import type { TRACING } from '../../features/tracing/keys.ts';
-import type { WEBHOOK } from '../../features/webhook/keys.ts';
 import type { AuthConfig } from './auth.ts';
 import type { BridgesConfig } from './bridges.ts';
 import type { ListenerConfig, TlsClientConfig, TlsServerConfig } from './listeners.ts';
@@ -28,8 +21,6 @@ import type { Node } from './text/node.ts';
 import type { QuotaConfig, TopicsConfig, ValidationConfig } from './topics.ts';
 import type { Tree } from './tree.ts';
 
-export type { ProxyConfig, UpstreamConfig } from '../../features/proxy/keys/config.ts';
-export type { RuleConfig, TableConfig } from '../../features/rules/keys/config.ts';
 export type { AclRule, AclWho, AuthConfig, HttpAuthConfig, JwtConfig, RemoteKeysConfig } from './auth.ts';
 export type {
   ForwardRuleConfig,
@@ -46,6 +37,9 @@ export type {
   SubscriptionRule,
   WorkRule,
 } from './bridges.ts';
+
+import type { DeclaredConfig } from '../../core/base/declared.ts';
+
 export type { ListenerConfig } from './listeners.ts';
 export type { Position, Problem } from './problem.ts';
 export type { Given } from './schema/effective.ts';
@@ -55,9 +49,6 @@ export type { Tree, TreeValue } from './tree.ts';
 export type QosLevel = 0 | 1 | 2;
 
 export type MqttConfig = Effective<ValueOf<typeof MQTT>>;
-
-/** Which messages are recorded and where history is stored; path "" = next to the persistence database, if any. */
-export type RecordConfig = Effective<ValueOf<typeof RECORD>>;
 
 /** path is "" if persistence is disabled and no path is set. */
 export type PersistenceConfig = Omit<Effective<ValueOf<typeof PERSISTENCE>>, 'enable'> & {
@@ -98,17 +89,6 @@ export type MetricsConfig = NonNullable<Effective<ValueOf<typeof METRICS>>> & {
   readonly source: Position;
 };
 
-export type WebhookConfig = Omit<NonNullable<Effective<ValueOf<typeof WEBHOOK>>>, 'enable' | 'tls'> & {
-  /** null = system CAs, no client certificate. */
-  readonly tls: TlsClientConfig | null;
-  readonly source: Position;
-};
-
-export type TracingConfig = Omit<NonNullable<Effective<ValueOf<typeof TRACING>>>, 'enable' | 'tls'> & {
-  readonly tls: TlsClientConfig | null;
-  readonly source: Position;
-};
-
 /** `to` holds only supported targets, without duplicates, and is never empty. */
 export type LogConfig = Omit<Effective<ValueOf<typeof LOG>>, 'to'> & { readonly to: readonly ('console' | 'file')[] };
 
@@ -127,31 +107,40 @@ export interface PresetSession {
   readonly source: Position;
 }
 
+/**
+ * What the gateway itself reads of the proxies, since it reserves all addresses and checks all certificates. Without
+ * that feature, both lists are empty.
+ */
+interface Fronts {
+  readonly proxy: readonly (Pick<ListenerConfig, 'name' | 'host' | 'port' | 'tls' | 'tlsNames' | 'source'> & {
+    readonly enable: boolean;
+    readonly protocol: string;
+    readonly otherBinds: readonly Pick<ListenerConfig, 'host' | 'port'>[];
+  })[];
+  readonly upstreams: readonly {
+    readonly name: string;
+    readonly tls: TlsClientConfig | null;
+    readonly discover: { readonly tls: TlsClientConfig | null } | null;
+  }[];
+}
+
+/** The sections of the features. */
+export type FeatureConfig = DeclaredConfig & Omit<Fronts, keyof DeclaredConfig>;
+
 /** The complete configuration. null = the block is absent, so the feature is off. */
-export interface Config {
+export interface Config extends FeatureConfig {
   readonly listeners: readonly ListenerConfig[];
   readonly mqtt: MqttConfig;
   readonly auth: AuthConfig;
   readonly persistence: PersistenceConfig;
-  readonly record: RecordConfig;
-  readonly sparkplug: Effective<ValueOf<typeof SPARKPLUG>>;
   readonly bridges: BridgesConfig;
-  readonly proxy: readonly ProxyConfig[];
-  readonly upstreams: readonly UpstreamConfig[];
-  readonly site: SiteConfig | null;
-  readonly sites: Effective<ValueOf<typeof SITES>>;
-  readonly remoteChanges: Effective<ValueOf<typeof REMOTE_CHANGES>>;
   readonly httpServer: HttpServerConfig | null;
   readonly metrics: MetricsConfig | null;
-  readonly webhook: WebhookConfig | null;
-  readonly tracing: TracingConfig | null;
   /** Paths as they were written. */
   readonly plugins: readonly string[];
   readonly topics: TopicsConfig;
   readonly validation: readonly ValidationConfig[];
   readonly quotas: readonly QuotaConfig[];
-  readonly rules: readonly RuleConfig[];
-  readonly tables: readonly TableConfig[];
   readonly log: LogConfig;
   readonly broker: BrokerConfig;
   readonly presets: readonly PresetSession[];
@@ -216,5 +205,3 @@ export interface Loaded {
   readonly lockedOut?: readonly (readonly string[])[];
   readonly snapshot?: DiskSnapshot;
 }
-
-export type SiteConfig = Effective<NonNullable<ValueOf<typeof SITE>>>;

@@ -1,9 +1,13 @@
 // Diffs two configurations and determines what applying each change requires. Pure. Source positions are ignored.
+
+import type { DeclaredSections } from '../../core/base/declared.ts';
+import { placed } from '../../core/base/placed.ts';
 import { NNG_TYPES, type NngBridgeType } from './bridges.ts';
 import type { Config, Loaded } from './config.ts';
 import type { ListenerConfig } from './listeners.ts';
+import { codeName } from './schema/effective.ts';
 import type { Key } from './schema/key.ts';
-import { ROOT, type ROOT_FIELDS } from './schema/schema.ts';
+import { FEATURE_SECTIONS, ROOT, type ROOT_FIELDS } from './schema/schema.ts';
 import { isTree, type Tree } from './tree.ts';
 
 export type ChangeKind = 'added' | 'removed' | 'changed';
@@ -11,9 +15,10 @@ export type ChangeKind = 'added' | 'removed' | 'changed';
 export interface Change {
   readonly part:
     | 'listeners'
-    | (typeof WHOLE)[number][0]
+    | keyof typeof WHOLE
+    | keyof DeclaredSections
     | `bridges.${'mqtt' | `nng.${NngBridgeType}`}`
-    | (typeof LISTS)[number];
+    | keyof typeof LISTS;
   /** Name of the listener, bridge, proxy or upstream; null for whole sections. */
   readonly name: string | null;
   readonly kind: ChangeKind;
@@ -23,29 +28,22 @@ export interface Change {
   readonly rebind: boolean;
 }
 
-/** Sections compared as a whole: name in the file, name in Config. */
-const WHOLE = [
-  ['mqtt', 'mqtt'],
-  ['auth', 'auth'],
-  ['plugins', 'plugins'],
-  ['topics', 'topics'],
-  ['persistence', 'persistence'],
-  ['record', 'record'],
-  ['sparkplug', 'sparkplug'],
-  ['http_server', 'httpServer'],
-  ['site', 'site'],
-  ['sites', 'sites'],
-  ['remote_changes', 'remoteChanges'],
-  ['metrics', 'metrics'],
-  ['webhook', 'webhook'],
-  ['tracing', 'tracing'],
-  ['broker', 'broker'],
-  ['preset', 'presets'],
-  ['log', 'log'],
-] as const satisfies readonly (readonly [keyof typeof ROOT_FIELDS, keyof Config])[];
+/** The gateway's own sections that are compared as a whole: name in the file, name in Config. */
+const WHOLE = {
+  mqtt: 'mqtt',
+  auth: 'auth',
+  plugins: 'plugins',
+  topics: 'topics',
+  persistence: 'persistence',
+  http_server: 'httpServer',
+  metrics: 'metrics',
+  broker: 'broker',
+  preset: 'presets',
+  log: 'log',
+} as const satisfies Partial<Record<keyof typeof ROOT_FIELDS, keyof Config>>;
 
-/** Sections compared item by item, besides listeners and bridges. */
-const LISTS = ['validation', 'quotas', 'rules', 'tables', 'proxy', 'upstreams'] as const;
+/** Those that are compared item by item, besides listeners and bridges. So is every list of a feature. */
+const LISTS = { validation: 'validation', quotas: 'quotas' } as const;
 
 /** A configuration and the tree it was built from. */
 type Side = Pick<Loaded, 'config' | 'tree'>;
@@ -53,7 +51,7 @@ type Side = Pick<Loaded, 'config' | 'tree'>;
 /** Every difference, listeners first, then sections, bridges, proxies and upstreams. */
 export function diffConfig({ config: before, tree: was }: Side, { config: after, tree: is }: Side): Change[] {
   const changes: Change[] = named('listeners', before.listeners, after.listeners, rebinds);
-  for (const [part, key] of WHOLE) {
+  for (const [part, key] of sectionsOf(after, false)) {
     const kind = kindOf(before[key], after[key]);
     if (kind === null) continue;
     const restart = needsRestart(part, was, is);
@@ -63,8 +61,19 @@ export function diffConfig({ config: before, tree: was }: Side, { config: after,
     ...changes,
     ...NNG_TYPES.flatMap((type) => named(`bridges.nng.${type}`, before.bridges.nng[type], after.bridges.nng[type])),
     ...named('bridges.mqtt', before.bridges.mqtt, after.bridges.mqtt),
-    ...LISTS.flatMap((part) => named(part, before[part], after[part])),
+    ...sectionsOf(after, true).flatMap(([part, key]) =>
+      named(part, before[key] as NamedItems, after[key] as NamedItems),
+    ),
   ];
+}
+
+type NamedItems = readonly { readonly name: string }[];
+
+/** The sections that are lists, or those that are not, each with its name in Config. */
+function sectionsOf(config: Config, lists: boolean): [Change['part'], keyof Config][] {
+  const added = FEATURE_SECTIONS.map(({ name, after }) => ({ name, after, value: codeName(name, {}) as keyof Config }));
+  const wanted = added.filter(({ value }) => Array.isArray(config[value]) === lists);
+  return placed<keyof Config>(lists ? LISTS : WHOLE, wanted) as [Change['part'], keyof Config][];
 }
 
 /** Whether any changed key of the section requires a restart. */
@@ -151,8 +160,8 @@ function kindOf(before: unknown, after: unknown): ChangeKind | null {
 
 function named(
   part: Change['part'],
-  before: readonly { readonly name: string }[],
-  after: readonly { readonly name: string }[],
+  before: NamedItems,
+  after: NamedItems,
   rebind: (before: object, after: object) => boolean = () => false,
 ): Change[] {
   const old = new Map(before.map((item) => [item.name, item]));

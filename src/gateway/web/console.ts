@@ -5,15 +5,12 @@ import { hostname } from 'node:os';
 import type { AccessControl } from '../../core/auth/chain.ts';
 import { errorText } from '../../core/base/errors.ts';
 import type { Service } from '../../core/base/service.ts';
-import { snakeKeys } from '../../core/base/text/snake-keys.ts';
 import { version } from '../../core/base/version.ts';
 import type { Engine } from '../../core/broker/broker.ts';
 import { isAbsent, isInUse } from '../../core/transport/ports.ts';
 import type { TlsPeers } from '../../core/transport/tls/peers.ts';
 import type { AccountsService } from '../../features/accounts/part/part.ts';
-import type { Proxies } from '../../features/proxy/proxies.ts';
 import type { ArchiveWiring } from '../../features/recording/part/archive.ts';
-import type { SparkplugAccess } from '../../features/sparkplug/sparkplug.ts';
 import type { AuditFile } from '../../tools/admin/access/audit-file.ts';
 import type {
   BridgeControl,
@@ -30,6 +27,7 @@ import type { ProcessMetrics } from '../../tools/admin/metrics/process.ts';
 import type { MetricsServer } from '../../tools/admin/metrics/server.ts';
 import type { Config, HttpServerConfig, MetricsConfig } from '../config/config.ts';
 import { needsLogin } from '../config/web-users.ts';
+import type { Offers } from '../feature-parts.ts';
 import type { Common, Degradation, Prepared, Transition } from '../lifecycle.ts';
 import { auditPath, httpSettings, loginsPath, metricsSettings } from '../options.ts';
 import type { RunningConfig } from '../running.ts';
@@ -51,8 +49,6 @@ export interface WebParts extends Common {
   readonly queues: QueueControl;
   /** Whether every listener and proxy is open. */
   readonly listening: () => boolean;
-  /** null while no proxy is configured; a reload may add one. */
-  readonly proxies: () => Proxies | null;
   /** Whether everything has been started and nothing is being stopped. */
   readonly ready: () => boolean;
   readonly overload: () => readonly string[];
@@ -62,7 +58,7 @@ export interface WebParts extends Common {
   readonly certificates: () => readonly CertificateView[];
   /** null: no history is kept. */
   readonly past: () => ArchiveWiring | null;
-  readonly sparkplug: SparkplugAccess;
+  readonly offers: Offers;
   readonly sites: SitesControl;
   /** Whether a plugin or the embedding program decides on logins or rights. */
   readonly hasAccessHooks: boolean;
@@ -268,11 +264,6 @@ export class Web {
         config: { ...current.control(), keys: configKeys },
         security: () => access.view(),
         explain: explainer(broker, access, () => current.config),
-        proxy: {
-          upstreams: () => this.proxyViews(),
-          drain: (upstream, name, on) =>
-            this.parts.proxies()?.drain(upstream, name, on) ? { ok: true } : { ok: false, why: 'missing' },
-        },
         logTail: this.logLines(),
         store: () => storeView(metrics, current.started.config.persistence),
         inventory:
@@ -286,7 +277,7 @@ export class Web {
         controlFolder: this.parts.controlFolder,
         certificates: this.parts.certificates,
         loginsFile: first === null ? null : loginsPath(current.started.config),
-        sparkplug: this.parts.sparkplug,
+        offers: this.parts.offers,
         sites: this.parts.sites,
         httpsContext: async (tls) =>
           (await import('../../core/transport/tls/https.ts')).httpsContext(tls, this.parts.tlsPeers),
@@ -319,10 +310,6 @@ export class Web {
   /** The configuration that says who may log in. */
   private logins(): Config {
     return this.parts.cluster?.logins() ?? this.parts.current.config;
-  }
-
-  private proxyViews(): JsonObject[] {
-    return snakeKeys(this.parts.proxies()?.upstreams() ?? []) as JsonObject[];
   }
 
   private logLines(): LogTailView | null {

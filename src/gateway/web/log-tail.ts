@@ -2,8 +2,9 @@
 // Wraps the Log that every stage gets.
 
 import type { Fields, Level, Log } from '../../core/base/log/log.ts';
-import { ALWAYS, MESSAGES, type MsgId } from '../../core/base/log/messages.ts';
+import { ALWAYS, type MsgId } from '../../core/base/log/messages.ts';
 import { brief } from '../../core/base/text/brief.ts';
+import { allLogIds } from '../log-ids.ts';
 
 export interface TailLine {
   /** Wall-clock milliseconds. */
@@ -22,6 +23,7 @@ const LEVELS: readonly Level[] = ['trace', 'debug', 'info', 'warn', 'error', 'fa
 export class LogTail {
   /** Lines below this level are not kept. */
   level: Level;
+  private readonly texts = allLogIds().texts;
   private readonly lines: TailLine[] = [];
   private readonly followers = new Set<(line: TailLine) => void>();
   private readonly now: () => number;
@@ -36,7 +38,7 @@ export class LogTail {
     return (level, msgid, fields) => {
       log(level, msgid, fields);
       if (LEVELS.indexOf(level) < LEVELS.indexOf(this.level) && !ALWAYS.has(msgid)) return;
-      const line: TailLine = { time: this.now(), level, msgid, text: MESSAGES[msgid], fields: short(fields) };
+      const line: TailLine = { time: this.now(), level, msgid, text: this.texts[msgid], fields: short(fields) };
       if (this.lines.push(line) > LINES) this.lines.shift();
       for (const follower of this.followers) follower(line);
     };

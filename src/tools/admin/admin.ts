@@ -14,14 +14,12 @@ import type { CertificateFacts, HttpsContext, TlsServerOptions } from '../../cor
 import type { PastControl } from '../../features/recording/routes/past-control.ts';
 import type { RuleSample, RuleStatus, RuleTrial, SilentTopic, TopicAlarm } from '../../features/rules/rules.ts';
 import type { SiteReport, SiteRow, TrialStatus } from '../../features/sites/report.ts';
-import type { SparkplugAccess } from '../../features/sparkplug/sparkplug.ts';
 import type {
   AuthConfig,
   HttpServerConfig,
   ListenerConfig,
   MqttConfig,
   PersistenceConfig,
-  ProxyConfig,
 } from '../../gateway/config/config.ts';
 import type { BridgeControl } from './bridge-control.ts';
 import type { ApiProblem, Author, Caution, ChangeResult, Json, JsonObject, Unmet } from './document.ts';
@@ -40,6 +38,9 @@ export type {
   Trial,
   TrialResult,
 } from './bridge-control.ts';
+
+import type { DeclaredConfig, DeclaredOffers } from '../../core/base/declared.ts';
+
 export type { ApiProblem, Author, Caution, ChangeResult, Json, JsonObject } from './document.ts';
 export type { GatewayFile, GatewayInventory } from './inventory.ts';
 export type { QueueControl, QueueMove, QueueView } from './queue-control.ts';
@@ -146,14 +147,13 @@ export interface RuleControl {
   >;
 }
 
-/** The subset of Config that NanoMQ's calls show in their own shape. */
-export interface ShownConfig {
+/** The subset of Config that NanoMQ's calls show in their own shape, and the sections of features. */
+export interface ShownConfig extends Partial<DeclaredConfig> {
   readonly listeners: readonly Pick<ListenerConfig, 'name' | 'kind' | 'bind' | 'tls'>[];
   readonly mqtt: Pick<MqttConfig, 'maxPacketSize' | 'maxMqueueLen' | 'keepaliveMultiplier'>;
   readonly auth: Pick<AuthConfig, 'allowAnonymous' | 'users' | 'httpAuth'>;
   readonly httpServer: Pick<HttpServerConfig, 'ipAddr' | 'port' | 'username' | 'password' | 'authType'> | null;
   readonly persistence: Pick<PersistenceConfig, 'enable' | 'path' | 'sync'>;
-  readonly proxy: readonly Pick<ProxyConfig, 'name' | 'map'>[];
 }
 
 export interface ConfigControl {
@@ -275,13 +275,6 @@ export interface AccountsControl {
 /** Which rule of the ACL decides. */
 export type Explain = (query: ExplainQuery) => { readonly allowed: boolean; readonly rule: string };
 
-/** The state of the proxy's upstream pools. */
-export interface ProxyControl {
-  upstreams(): JsonObject[];
-  /** Takes a server out of its pool (existing connections continue) or puts it back; absent if unsupported. */
-  drain?(upstream: string, server: string, on: boolean): ChangeResult;
-}
-
 /** One file of the console pages, held in memory. */
 export interface PageFile {
   readonly body: Uint8Array;
@@ -366,7 +359,8 @@ export interface ConsoleOptions {
   /** Stored history; absent or null = none. */
   readonly past?: () => PastControl | null;
   readonly sites?: SitesControl;
-  readonly sparkplug?: SparkplugAccess;
+  /** What the running parts of features leave for their routes. */
+  readonly offers: DeclaredOffers;
   /** Reads the files of http_server.tls. Rejects with TRANSPORT-TLS. */
   httpsContext(tls: TlsServerOptions): Promise<HttpsContext>;
   /** The certificates named in the configuration; absent = not inspected. */
@@ -381,8 +375,7 @@ export interface ConsoleOptions {
   readonly explain: Explain;
   /** Access settings per listener; absent if unknown. */
   readonly security?: () => readonly RealmView[];
-  /** null: this gateway has no proxy, keeps no log lines, persists nothing, has no pages. */
-  readonly proxy: ProxyControl | null;
+  /** null: this gateway keeps no log lines, persists nothing, has no pages. */
   readonly logTail: LogTailView | null;
   readonly store: (() => JsonObject) | null;
   readonly pages: PageSource | null;

@@ -6,18 +6,13 @@ import { PassThrough } from 'node:stream';
 import { Command, CommanderError, Help } from 'commander';
 import { ERRORS, errorText, GatewayError } from '../../core/base/errors.ts';
 import { maskUrl } from '../../core/base/net/url.ts';
+import { placed } from '../../core/base/placed.ts';
 import { version } from '../../core/base/version.ts';
 import { ConfigError, formatProblem } from '../../gateway/config/problem.ts';
-import type { Context, Io, Register } from './command.ts';
+import type { CommandRow, Context, Io } from './command.ts';
 import { showExamples } from './examples.ts';
 
-interface CommandRow {
-  readonly name: string;
-  readonly summary: string;
-  readonly load: () => Promise<Register>;
-}
-
-/** Every command, in the order of --help. */
+/** The commands besides those of the features, in the order of --help. */
 const COMMANDS: readonly CommandRow[] = [
   {
     name: 'start',
@@ -70,24 +65,9 @@ const COMMANDS: readonly CommandRow[] = [
     load: async () => (await import('./ctl/ctl.ts')).registerCtl,
   },
   {
-    name: 'sites',
-    summary: 'list and change many gateways through their broker',
-    load: async () => (await import('../../features/sites/cli/sites.ts')).registerSites,
-  },
-  {
     name: 'convert',
     summary: 'convert a configuration, import others',
     load: async () => (await import('./convert.ts')).registerConvert,
-  },
-  {
-    name: 'backup',
-    summary: 'copy the configuration and data of a gateway',
-    load: async () => (await import('../../features/backup/backup.ts')).registerBackup,
-  },
-  {
-    name: 'restore',
-    summary: 'put the files of a backup back',
-    load: async () => (await import('../../features/backup/restore.ts')).registerRestore,
   },
   {
     name: 'store',
@@ -108,21 +88,27 @@ const INSTEAD: ReadonlyMap<string, string> = new Map([
   ['stop', 'to stop a running gateway, send it SIGTERM, or run "systemctl stop tidegate"'],
 ]);
 
-function commandNamed(argv: readonly string[]): CommandRow | undefined {
+async function allCommands(): Promise<readonly CommandRow[]> {
+  const { FEATURES } = await import('../../features/features.ts');
+  const added = FEATURES.flatMap(({ commands = [] }) => commands.map((row) => ({ ...row, value: row })));
+  return placed(Object.fromEntries(COMMANDS.map((row) => [row.name, row])), added).map(([, row]) => row);
+}
+
+function commandNamed(argv: readonly string[]): string | undefined {
   const word = argv.find((arg) => !arg.startsWith('-'));
   // `tidegate help pub` shows what `tidegate pub --help` does.
-  const name = word === 'help' ? argv.slice(argv.indexOf(word) + 1).find((arg) => !arg.startsWith('-')) : word;
-  return COMMANDS.find((row) => row.name === name);
+  return word === 'help' ? argv.slice(argv.indexOf(word) + 1).find((arg) => !arg.startsWith('-')) : word;
 }
 
 /** The program with every command loaded, for generating completion scripts and manual pages. */
-export function wholeProgram(): Promise<Command> {
+export async function wholeProgram(): Promise<Command> {
   const nowhere = new PassThrough();
   const io = { stdin: nowhere, stdout: nowhere, stderr: nowhere };
-  return programWith(() => true, { io, exit: () => {} });
+  return programWith(await allCommands(), () => true, { io, exit: () => {} });
 }
 
 async function programWith(
+  rows: readonly CommandRow[],
   inFull: (row: CommandRow) => boolean,
   context: Context,
   argv: readonly string[] = [],
@@ -147,8 +133,8 @@ async function programWith(
     })
     .showHelpAfterError(false)
     .enablePositionalOptions();
-  for (const row of COMMANDS) {
-    if (inFull(row)) (await row.load())(program, context);
+  for (const row of rows) {
+    if (inFull(row)) await (await row.load())(program, context);
     else program.command(row.name).description(row.summary);
   }
   showExamples(program);
@@ -210,7 +196,9 @@ export async function runCli(argv: readonly string[], io: Io): Promise<number> {
     const wanted = commandNamed(argv);
     const instead = INSTEAD.get(argv[0]);
     if (instead !== undefined) throw new GatewayError('CLI-USAGE', `unknown command '${argv[0]}'; ${instead}`);
-    program = await programWith((row) => row === wanted, context, argv);
+    // The features bring the keys of the configuration, which a client such as `pub` need not load.
+    const isOwn = COMMANDS.some(({ name }) => name === argv[0]);
+    program = await programWith(isOwn ? COMMANDS : await allCommands(), ({ name }) => name === wanted, context, argv);
     if (argv.length === 0) program.help({ error: true });
     await program.parseAsync([...argv], { from: 'user' });
     return code;

@@ -17,4 +17,10 @@ export interface Context {
   exit(code: number): void;
 }
 
-export type Register = (program: Command, context: Context) => void;
+export type Register = (program: Command, context: Context) => Promise<void> | void;
+
+export interface CommandRow {
+  readonly name: string;
+  readonly summary: string;
+  readonly load: () => Promise<Register>;
+}

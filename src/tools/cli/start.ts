@@ -27,6 +27,7 @@ import { logPath } from '../../gateway/config/schema/log.ts';
 import { entryPointWarnings } from '../../gateway/config/variables.ts';
 import { keptPath, type LoadKept, savedPath } from '../../gateway/edits/kept.ts';
 import type { GatewayParts } from '../../gateway/gateway.ts';
+import { allLogIds } from '../../gateway/log-ids.ts';
 import type { Context, Io } from './command.ts';
 import { nanomqOptions } from './nanomq-options.ts';
 import type { Systemd } from './systemd.ts';
@@ -162,6 +163,7 @@ async function openLogger(config: LogConfig, io: Io, parts: StartParts): Promise
   const file = logFile(config, parts.cwd);
   try {
     return await parts.openLog({
+      texts: allLogIds().texts,
       level: config.level,
       format: config.format,
       console: config.to.includes('console'),

@@ -1,9 +1,9 @@
 // A warning that repeats is logged at first, and then counted.
 import { expect, test } from 'vitest';
 import { budgetLog, type Fields, type Log } from '../../../src/core/base/log/log.ts';
-import { REPEATED, STRANGERS } from '../../../src/core/base/log/messages.ts';
 import { logRefusal } from '../../../src/core/base/log/refusals.ts';
 import { RepeatedWarnings } from '../../../src/core/base/log/repeats.ts';
+import { allLogIds } from '../../../src/gateway/log-ids.ts';
 import { FakeClock } from '../../harness/clock.ts';
 
 function setUp() {
@@ -11,9 +11,9 @@ function setUp() {
   const [warnings, infos]: Fields[][] = [[], []];
   const target: Log = (level, _, fields = {}) => void (level === 'warn' ? warnings : infos).push(fields);
   const repeats = new RepeatedWarnings(
-    budgetLog(target, () => clock.mono(), STRANGERS),
+    budgetLog(target, () => clock.mono(), new Set(allLogIds().strangers)),
     clock,
-    REPEATED,
+    new Set(allLogIds().repeated),
   );
   let port = 0;
   const refuse = (clientId: string, reason = 'bad-password'): void =>

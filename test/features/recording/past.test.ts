@@ -9,6 +9,7 @@ import { Happenings } from '../../../src/features/recording/happenings.ts';
 import { Past } from '../../../src/features/recording/past.ts';
 import type { Archive, Questions, Written } from '../../../src/features/recording/protocol.ts';
 import { FigureSampler } from '../../../src/features/recording/sampler.ts';
+import { allLogIds } from '../../../src/gateway/log-ids.ts';
 import { FakeClock } from '../../harness/clock.ts';
 import { tempFolder } from '../../harness/folders.ts';
 
@@ -152,7 +153,7 @@ describe('figures', () => {
 describe('events', () => {
   test('changes with their author, bridge events and client totals are searchable after a restart', async () => {
     const clock = new FakeClock();
-    const first = new Happenings(clock);
+    const first = new Happenings(clock, allLogIds());
     first.start(archive);
     const handlers = new Set<(event: BrokerEvent) => void>();
     const leave = first.follow({
@@ -169,7 +170,7 @@ describe('events', () => {
     await pass(clock, MINUTE_MS);
     leave();
     await first.stop();
-    const second = new Happenings(clock);
+    const second = new Happenings(clock, allLogIds());
     second.start(archive);
     const find = async (more: object): Promise<string[]> =>
       (await second.find({ ...ALL, from: 0, to: clock.now(), ...more })).rows.map(({ kind }) => kind);
@@ -183,7 +184,7 @@ describe('events', () => {
 
   test('events that cannot be written wait until the file accepts them', async () => {
     const clock = new FakeClock();
-    const happenings = new Happenings(clock);
+    const happenings = new Happenings(clock, allLogIds());
     broken = true;
     happenings.start(archive);
     happenings.wrap(() => {})('info', 'GW-RELOAD', { changed: 1 });
@@ -198,7 +199,7 @@ describe('events', () => {
 
   test('a repeating kind of line leaves room for others and reports its count', async () => {
     const clock = new FakeClock();
-    const happenings = new Happenings(clock);
+    const happenings = new Happenings(clock, allLogIds());
     happenings.start(null);
     const log = happenings.wrap(() => {});
     for (let i = 0; i < 500; i++) log('warn', 'NNG-STATE', { bridge: 'flapping' });

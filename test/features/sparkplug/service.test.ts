@@ -227,7 +227,7 @@ it('ctl lists nodes, metrics and hosts, and asks for a rebirth', async () => {
   const ctl = async (words: string): Promise<string> => {
     const io = fakeIo();
     const program = new Command('tidegate').exitOverride().enablePositionalOptions();
-    registerCtl(program, { io, exit: () => {} }, { TIDEGATE_URL: url }, false);
+    await registerCtl(program, { io, exit: () => {} }, { TIDEGATE_URL: url }, false);
     await program.parseAsync(['ctl', 'sparkplug', ...words.split(' ')], { from: 'user' });
     return io.stdout.text();
   };

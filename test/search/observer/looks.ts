@@ -4,6 +4,8 @@ import type { Command } from 'commander';
 import { allRoutes } from '../../../src/tools/admin/api/routes.ts';
 import { wholeProgram } from '../../../src/tools/cli/cli.ts';
 
+const ROUTES = await allRoutes();
+
 export interface CommandLook {
   readonly name: string;
   readonly args: readonly string[];
@@ -146,7 +148,7 @@ export function routeName({ method, path }: { method: string; path: string }): s
 }
 
 export function routeLooks(): RouteLook[] {
-  return allRoutes().flatMap((route) => {
+  return ROUTES.flatMap((route) => {
     const [name, { method }] = [routeName(route), route];
     const isDry = 'dry_run' in (route.query ?? {});
     if (!isDry && isAct(name)) return [];

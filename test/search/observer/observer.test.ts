@@ -6,6 +6,8 @@ import { programPath } from '../../harness/mosquitto.ts';
 import { ACTS, allCommands, routeName } from './looks.ts';
 import { differences } from './play.ts';
 
+const ROUTES = await allRoutes();
+
 let program: Program;
 beforeAll(async () => {
   program = await gatewayProgram();
@@ -25,7 +27,7 @@ test.skipIf(programPath('mosquitto') === null)('so is a stopped one, and its ses
 });
 
 test('each exemption names a command or route that exists, and none a GET', async () => {
-  const names = [...(await allCommands()).keys(), ...allRoutes().map(routeName)];
+  const names = [...(await allCommands()).keys(), ...ROUTES.map(routeName)];
   expect(ACTS.filter((pattern) => !names.some((name) => pattern.test(name)))).toEqual([]);
   expect(names.filter((name) => name.startsWith('GET') && ACTS.some((pattern) => pattern.test(name)))).toEqual([]);
 });

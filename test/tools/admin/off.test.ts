@@ -33,7 +33,7 @@ test('the gateway and its command load nothing of the console', () => {
     expect(loaded).toContain('core/base/errors.ts');
     expect(
       loaded.filter((file) =>
-        /^tools\/admin\/|^features\/[\w-]+\/routes\b|^features\/sites\/[\w-]+\.ts|^hono|^jose/.test(file),
+        /^tools\/admin\/|^features\/[\w-]+\/routes\b|^features\/sites\/(?!feature)[\w-]+\.ts|^hono|^jose/.test(file),
       ),
     ).toEqual([]);
   }

@@ -385,7 +385,7 @@ export class ConsoleStage {
       bridges: this.bridges,
       config: this.config,
       explain: ({ topic }) => ({ allowed: topic !== 'no', rule: 'acl:3' }),
-      proxy: null,
+      offers: {},
       logTail: this.logTail,
       store: null,
       pages: null,

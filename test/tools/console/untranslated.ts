@@ -14,12 +14,12 @@ import { KEY_TEXTS } from '../../../src/tools/console/chinese/keys/keys.ts';
 import { CHINESE_PHRASES } from '../../../src/tools/console/chinese/phrases.ts';
 import { changedSections, currentDigests, recordedDigests } from '../../docs/translations.ts';
 
-const WEB = path.join(import.meta.dirname, '../../../src/tools/console');
+const SRC = path.join(import.meta.dirname, '../../../src');
 
 export function pageSources(): string[] {
-  return readdirSync(WEB, { recursive: true, encoding: 'utf8' })
-    .filter((name) => /\.tsx?$/.test(name) && !/(chinese\w*|singulars)\.ts$/.test(name))
-    .map((name) => readFileSync(path.join(WEB, name), 'utf8'));
+  return readdirSync(SRC, { recursive: true, encoding: 'utf8' })
+    .filter((name) => /\/console\/.*\.tsx?$/.test(name) && !/(chinese\w*|singulars)\.ts$/.test(name))
+    .map((name) => readFileSync(path.join(SRC, name), 'utf8'));
 }
 
 /** The texts that pages pass to t(). */

@@ -1,7 +1,7 @@
 // Payload parsing in the pages: JSON values by path, CBOR and MessagePack, User Properties of a form.
 
 import { expect, test } from 'vitest';
-import { usesOf } from '../../../src/tools/console/lib/accounts.ts';
+import { usesOf } from '../../../src/features/accounts/console/assignments.ts';
 import { unpacked } from '../../../src/tools/console/lib/binary.ts';
 import { leavesOf } from '../../../src/tools/console/lib/json-leaves.ts';
 import { readUserProperties } from '../../../src/tools/console/lib/user-properties.ts';

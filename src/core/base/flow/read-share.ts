@@ -1,5 +1,6 @@
 // One socket's share of the event loop. After a full read, libuv reads the same socket again, up to 32 times: megabytes
 // of tiny packets, frames or TLS records would be handled before anybody else is heard.
+import { performance } from 'node:perf_hooks';
 
 /** Time spent on such reads after which other sockets come first. */
 const SHARE_MS = 4;

@@ -8,7 +8,7 @@ import { escapeControls } from '../text/json.ts';
 import { LineWriter, MAX_WAITING_CHARS } from './line-writer.ts';
 import type { Fields, Level, Log } from './log.ts';
 import { LogFile } from './log-file.ts';
-import { ALWAYS, MESSAGES, type MsgId } from './messages.ts';
+import { ALWAYS, type LogIds, MESSAGES, type MsgId } from './messages.ts';
 
 export type LogFormat = 'json' | 'pretty' | 'auto';
 
@@ -22,6 +22,8 @@ export interface LoggerOptions {
   readonly rotateBytes: number;
   /** How many old files are kept. */
   readonly rotateCount: number;
+  /** The text of each id; those of messages.ts by default. */
+  readonly texts?: LogIds['texts'];
   /** Wall-clock milliseconds, for tests. */
   readonly now?: () => number;
   /** File descriptor for console output: stdout unless a test overrides it. */
@@ -100,8 +102,8 @@ function errorFields(error: Error, depth: number): Record<string, unknown> {
 }
 
 /** Builds a line's fields, renaming keys that are reserved or unsafe for a terminal. */
-function plainFields(id: MsgId, fields: Fields | undefined): Record<string, unknown> {
-  const out: Record<string, unknown> = { msgid: id, msg: MESSAGES[id] };
+function plainFields(id: MsgId, msg: string, fields: Fields | undefined): Record<string, unknown> {
+  const out: Record<string, unknown> = { msgid: id, msg };
   if (fields === undefined) return out;
   for (const key of Object.keys(fields)) {
     const name = key.replace(/[^\w.-]/g, '_').slice(0, 64);
@@ -126,6 +128,7 @@ async function painter(colours: boolean): Promise<(line: string) => string> {
 
 /** Opens the outputs. Throws when the log file cannot be opened at all. */
 export async function createLogger(options: LoggerOptions): Promise<Logger> {
+  const texts: LogIds['texts'] = options.texts ?? MESSAGES;
   const { onError } = options;
   const pretty = options.format === 'pretty' || (options.format === 'auto' && options.tty);
   const paint = options.console && pretty ? await painter(options.colours ?? options.tty) : null;
@@ -154,7 +157,7 @@ export async function createLogger(options: LoggerOptions): Promise<Logger> {
   let threshold = RANK[options.level];
   return {
     log: (level, id, fields) => {
-      if (RANK[level] >= threshold || ALWAYS.has(id)) lines[level](plainFields(id, fields));
+      if (RANK[level] >= threshold || ALWAYS.has(id)) lines[level](plainFields(id, texts[id], fields));
     },
     setLevel: (level) => {
       threshold = RANK[level];

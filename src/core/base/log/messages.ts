@@ -1,5 +1,7 @@
-// All log messages, by stable id. Ids are never reused. `log(level, id, fields)` takes an id from this table, so a
-// misspelt one does not compile; docs/reference lists the table. Fields carry the details, never payloads or passwords.
+// The log messages of all but the features, by stable id. Ids are never reused. `log(level, id, fields)` takes an id
+// from this table or from a feature's, so a misspelt one does not compile; docs/reference lists them all. Fields carry
+// the details, never payloads or passwords.
+import type { DeclaredMessages } from '../declared.ts';
 
 export const MESSAGES = {
   'GW-START': 'gateway starts',
@@ -49,8 +51,6 @@ export const MESSAGES = {
     'or discard the session and its messages with `tidegate ctl kick CLIENTID --session` and reload',
   'SES-EXPIRED': 'session ended',
   'SES-QUEUE-FULL': 'session queue is full; messages are dropped',
-  'BRK-SHARE': 'a message or its queue could not be stored or sent to the other gateways of the broker',
-  'BRK-REDIS': 'a connection to Redis failed; retrying',
   'SES-WILL': 'will published',
   'SES-DELAYED-DENIED': 'a delayed message is not published: its publisher no longer has the right',
   'CLI-AUTO-SUBSCRIBE': 'an automatic subscription was refused',
@@ -66,10 +66,6 @@ export const MESSAGES = {
   'AUTH-LOCKED': 'too many failed logins; further ones are refused for a while',
   'AUTH-SOURCE-DOWN': 'an authentication source does not answer; clients are refused',
   'AUTH-SOURCE-UP': 'an authentication source has recovered',
-  'PLUGIN-LOADED': 'plugin loaded',
-  'PLUGIN-SAYS': 'message from a plugin',
-  'PLUGIN-SLOW': 'a plugin hook blocked the event loop',
-  'PLUGIN-FAILED': 'uncaught error in a plugin; the gateway keeps running',
   'HOOK-FAILED': 'a hook of the embedding program failed; the request is refused',
   'HOOK-SLOW': 'a message was acknowledged before its subscribe handler had finished (ackTimeoutMs)',
   'TLS-REVOKED': 'a peer is disconnected, because its certificate or pre-shared key is revoked',
@@ -77,12 +73,6 @@ export const MESSAGES = {
   'TLS-UNUSABLE': 'certificate files have changed and cannot be used; the previous ones stay in use',
   'TLS-WEAK-KEY': 'a configured certificate has an RSA key below 2,048 bits, so its peers may use such keys too',
   'TLS-EXPIRES': 'a configured certificate or revocation list expires soon, or has expired',
-  'ARC-DAMAGED': 'the file of recordings and history was damaged; it was set aside and a new one created',
-  'ARC-FAILED': 'recordings and history cannot be written',
-  'ARC-SHORT': 'the disk is nearly full: new recorded messages replace the oldest before record.max_size is reached',
-  'ARC-RECOVERED': 'recordings and history can be written again',
-  'REC-MISSED': 'messages were not recorded because the disk was too slow',
-  'SPB-PROBLEM': 'a Sparkplug message could not be tracked',
   'WEB-UP': 'HTTP server is listening',
   'WEB-CONTROL': 'no control socket: `tidegate ctl` needs an `http_server` block, with its address and a user',
   'WEB-DENIED': 'HTTP request refused: wrong credentials',
@@ -95,10 +85,6 @@ export const MESSAGES = {
   'WEB-NOT-KEPT': 'console logins cannot be saved; users must log in again after a restart',
   'WEB-FAILED': 'HTTP request failed with an internal error',
   'WEB-SLOW': 'event stream closed: its reader is too slow',
-  'SITE-REQUEST': 'signed request received through the uplink',
-  'SITE-REFUSED': 'request through the uplink refused',
-  'SITE-DUPLICATE': 'another gateway uses the name of this site',
-  'SITE-LIMIT': 'report of a site ignored: sites.max_sites is reached',
   'BRG-DENIED': 'message from a bridge not published: its user lacks the permission',
   'NNG-RULES': 'rules of an NNG bridge',
   'NNG-STATE': 'state of an NNG bridge changed',
@@ -119,45 +105,7 @@ export const MESSAGES = {
     'the same message passes from one NNG bridge to another repeatedly: check for a process that sends it back',
   'NNG-RESULT': 'the result of a worker cannot be published yet: its message stays queued',
   'NNG-SPOOL': 'frames for an NNG bridge were found in the store',
-  'MQB-RULES': 'rules of a bridge to a remote MQTT broker',
   'MQB-STATE': 'state of a bridge to a remote MQTT broker changed',
-  'MQB-REFUSED': 'the remote broker refuses a subscription, the will or the state of the bridge',
-  'MQB-UNMATCHED': 'message from the remote broker matches no rule',
-  'MQB-DROPPED': 'bridge to a remote MQTT broker drops messages',
-  'MQB-LOOP-PAUSED': 'messages sent by a bridge rule come back from the remote MQTT broker (loop); the rule is paused',
-  'MQB-LOOP': 'a bridge to a remote MQTT broker forwards the same message repeatedly: check for a loop',
-  'MQB-SPOOL': 'messages for a remote MQTT broker were found in the store',
-  'TAB-CREATED': 'a table was missing, and has been created',
-  'TAB-COLUMN': 'a column was missing, and has been added',
-  'TAB-REPEATS': 'the table has no unique index on a text column job_id, so a crash can repeat rows',
-  'TAB-ROUNDED': 'a column is declared with fewer digits than its values have, so the database rounds them',
-  'TAB-MIXED': 'a column of text gets numbers, which compare as text there; store them in a new column with double()',
-  'TAB-EMPTY': 'a row has no value besides its tags and its time, so InfluxDB gets no point for it',
-  'TAB-OLDER': 'a row is older than the stored row of its key, and is skipped; further cases are only counted',
-  'TAB-FIELDS': 'a measurement has too many fields, so values with new names go into one field as JSON',
-  'TAB-BESIDE': 'a value does not fit the type of its field in InfluxDB, so it goes into a field beside it',
-  'TAB-QUOTED': 'a number in quotes begins a field of text in InfluxDB; use double() for a number, string() for an id',
-  'TAB-CLOCK': 'the clock is not confirmed, so rows get the time that it shows',
-  'TAB-READERS': 'the log of an SQLite file keeps growing',
-  'TAB-KEEP': 'old rows cannot be deleted, so the table grows beyond keep or keep_rows',
-  'TAB-DROPPED': 'rows are dropped before they reach their table',
-  'HOOK-DROPPED': 'webhook events are dropped',
-  'HOOK-SILENT': 'these webhook events are not supported and never sent',
-  'HOOK-DOWN': 'the webhook does not answer; events are queued',
-  'HOOK-DEFERRED': 'the webhook keeps refusing an event while it takes others; later ones of its client wait',
-  'HOOK-UP': 'the webhook has recovered',
-  'OTLP-DOWN': 'the OpenTelemetry collector is not responding; spans are queued',
-  'OTLP-UP': 'the OpenTelemetry collector has recovered',
-  'OTLP-REFUSED': 'the OpenTelemetry collector rejected an export',
-  'CLU-OWNER': 'this gateway owns the broker',
-  'CLU-STANDBY': 'this gateway stands by',
-  'CLU-STANDBY-FAILED': 'this gateway stands by without console, metrics and proxies, which cannot start; retrying',
-  'CLU-HAND-OVER': 'the owner makes way for a standby',
-  'CLU-FENCED': 'the owner has lost its lease; it closes its connections and stands by',
-  'CLU-UNFIT': 'this standby could not take over: its rehearsal has failed',
-  'CLU-FAILED': 'the take-over failed, or would fail; the lease stays free',
-  'CLU-DATABASE': 'PostgreSQL cannot be used; retrying',
-  'CLU-FILE': "a file is replaced with the last owner's",
   'STO-OPEN': 'store opened',
   'STO-VOLATILE': 'the store is in memory (tmpfs, or an overlay in RAM): a reboot loses it',
   'STO-MIGRATED': 'the store was migrated from an older format; older versions cannot open it any more',
@@ -172,10 +120,6 @@ export const MESSAGES = {
   'STO-WEAR': 'the gateway writes enough to wear out an SD card or eMMC; the key in `change` reduces that',
   'STO-BACKUP': 'a backup of the store has ended',
   'STO-LOST': 'changes could not be stored before shutdown',
-  'MQB-STALLED': 'a bridge to a remote MQTT broker makes no progress',
-  'MQB-DEFERRED': 'the remote broker keeps refusing a message; others go ahead while it is retried',
-  'MQB-FALLBACK': 'the remote broker refuses MQTT 5, the bridge bit, a kept session or loop marks; going on without',
-  'MQB-WINDOW': "the remote's Receive Maximum is too small; raise its max_inflight_messages, or write proto_ver = 4",
   'QUE-DAMAGED': 'a stored block of a queue is damaged; its messages are skipped',
   'QUE-DEAD-DROPPED': 'the oldest dead letters of a queue make room: see its dead_letters, or persistence.max_size',
   'QUE-DEAD-LETTER': 'a message cannot be delivered and is moved to the dead letters',
@@ -185,41 +129,22 @@ export const MESSAGES = {
   'QUE-PURGED': 'an operator has dropped the messages of a queue',
   'QUE-RESUMED': 'the receiver of a paused queue takes messages again',
   'QUE-UNCLAIMED': 'a stored queue has no receiver in the configuration; it is kept (see ctl queue)',
-  'RULE-NULL': 'a rule writes NULL where a field is missing or an expression fails; further cases are only counted',
-  'RULE-ERROR': 'a rule cannot be applied to a message',
-  'RULE-LOOP': 'rules form a loop; the message is not processed further',
-  'RULE-LATE': 'a reading has come after its window closed, and is left out',
-  'RULE-TIME': 'the time of a reading is missing or wrong, so it joins the open window, or counts by its arrival',
-  'RULE-ZONE': 'the clock of a device is steadily hours off; give it the zone of the gateway, or remove the key time',
-  'RULE-LOCAL': 'shifts and days are counted in this time zone',
-  'RULE-TZ': 'the time zone of the gateway is not the one that the system has, so shifts and days begin at wrong times',
-  'RULE-JUMP': 'a counter has made a step far larger than any before; it was dropped if the counter returned',
-  'RULE-BEHIND': 'the clock is behind the stored windows, so their time goes on from there until the clock is set',
-  'RULE-SERIES': 'a rule has no room for the window or the value of another topic or item, so this reading is left out',
-  'RULE-CLOCK': 'the clock was set back by more than a window, so all windows were closed and a start may repeat',
-  'RULE-STATE': 'stored windows, values, alarms or results of rules cannot be read, and are dropped',
-  'RULE-UNWATCHED': 'a rule with silent_for or for has no room for another topic, so this topic is not watched',
-  'PXY-UP': 'proxy is listening',
-  'PXY-FAILED': 'a proxy could not be changed',
-  'PXY-REFUSED': 'proxy client refused',
-  'PXY-TOPICS-LOST': 'a client lost its session with one of its topic upstreams',
-  'PXY-UNREACHABLE': 'a connection to a server has failed; the server is still tried for new clients',
-  'PXY-REACHABLE': 'a server that had failed accepts connections again',
-  'PXY-RESTS': 'a server failed too often and is not used for a while',
-  'PXY-HEALTHY': 'a server passed its health checks; it receives clients again',
-  'PXY-UNHEALTHY': 'a server fails its health checks; it receives no clients',
-  'PXY-LOOKUP': 'the name of a server cannot be resolved',
-  'PXY-DISCOVERED': 'discovery changed the servers of a pool',
-  'PXY-DISCOVERY': 'a discovery answer could not be used; the known servers are kept',
-  'PXY-DISCOVERY-BACK': 'discovery answers again',
-  'PXY-DRAIN': 'a server is being drained, or receives clients again',
-  'PXY-LOG': 'the access log cannot be written',
-  'PXY-DESCRIPTORS':
-    'out of file descriptors: clients are refused until some are free (raise the limit with ulimit -n)',
-  'PXY-LIMIT': 'max_connections of the proxies needs more file descriptors than this process may have',
 } as const satisfies Record<string, string>;
 
-export type MsgId = keyof typeof MESSAGES;
+export type MsgId = keyof typeof MESSAGES | keyof DeclaredMessages;
+
+export const EVENT_KINDS = ['gateway', 'configuration', 'bridge', 'alarm', 'login', 'clients'] as const;
+export type EventKind = (typeof EVENT_KINDS)[number];
+
+/** The log messages of a feature. */
+export interface LogIds {
+  readonly texts: Readonly<Record<string, string>>;
+  /** See STRANGERS and REPEATED. */
+  readonly strangers?: readonly MsgId[];
+  readonly repeated?: readonly MsgId[];
+  /** Those that the history of events keeps. */
+  readonly events?: Readonly<Partial<Record<MsgId, EventKind>>>;
+}
 
 /** Messages that any peer can trigger, even unauthenticated; rate-limited by budgetLog. */
 export const STRANGERS: ReadonlySet<MsgId> = new Set<MsgId>([
@@ -238,9 +163,6 @@ export const STRANGERS: ReadonlySet<MsgId> = new Set<MsgId>([
   'NNG-SILENT',
   'NNG-ANSWERING',
   'NNG-REFUSED',
-  'PXY-REFUSED',
-  'PXY-UNREACHABLE',
-  'PXY-REACHABLE',
   'SES-QUEUE-FULL',
   'CLI-SLOW',
 ]);
@@ -255,13 +177,9 @@ export const REPEATED: ReadonlySet<MsgId> = new Set<MsgId>([
   'WEB-DENIED',
   'WEB-LOCKED',
   'WEB-BUSY',
-  'SITE-REFUSED',
   'NNG-REFUSED',
   'NNG-UNMATCHED',
   'NNG-PEER-LIMIT',
-  'MQB-UNMATCHED',
-  'MQB-LOOP',
-  'PXY-REFUSED',
 ]);
 
 /** Logged regardless of level, because scripts and supervisors wait for them. */

@@ -3,6 +3,7 @@
 
 import { networkTest } from '../../../core/base/net/networks.ts';
 import { PHRASES } from '../../../core/base/text/phrases.ts';
+import type { BoundAddress, BuildContext } from '../../../gateway/config/build/build.ts';
 import {
   address,
   checkAuthorities,
@@ -29,7 +30,7 @@ import { UPSTREAMS } from './upstreams.ts';
 
 type ProxyKeys = ValueOf<typeof PROXY.item>;
 type UpstreamKeys = ValueOf<typeof UPSTREAMS.item>;
-export type HasEnv = (name: string) => boolean;
+type HasEnv = BuildContext['hasEnv'];
 
 /** A map of addresses: its keys may be networks. */
 const ADDRESS = '$' + '{remote_addr}';
@@ -39,6 +40,12 @@ const MAP_KINDS: readonly MapEntry['kind'][] = ['text', 'network', 'suffix', 'pr
 
 export function buildProxies(root: CheckedRoot, hasEnv: HasEnv, sink: Sink): ProxyConfig[] {
   return [...root.proxy].map(([name, block]) => buildProxy(name, block, root, hasEnv, sink));
+}
+
+/** The addresses of the proxies that hand clients to the built-in broker. */
+export function proxyEntrances({ proxy }: CheckedRoot): BoundAddress[] {
+  const fronts = [...proxy.values()].filter((one) => one.enable && leadsTo(one).includes(LOCAL));
+  return fronts.flatMap(({ bind }) => bind.map((one) => address(one)));
 }
 
 function buildProxy(name: string, block: ProxyKeys, root: CheckedRoot, hasEnv: HasEnv, sink: Sink): ProxyConfig {

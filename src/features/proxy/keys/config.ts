@@ -1,5 +1,5 @@
 // Types of the effective proxy configuration: proxy.<name>, routes, filters, upstreams.<name>. Made by
-// build.ts; read by the wiring (gateway/options.ts), which passes it to proxy/. Keys, their types and
+// build.ts; read by its part, which passes it on. Keys, their types and
 // descriptions are in schema.ts; this file adds only names and derived fields.
 import type { AddressTest } from '../../../core/base/net/networks.ts';
 import type { TlsClientConfig, TlsNameConfig, TlsServerConfig } from '../../../gateway/config/listeners.ts';

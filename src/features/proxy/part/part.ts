@@ -1,36 +1,31 @@
-// The part that runs the proxies and their pools. The code of proxy/ is loaded with the first proxy. Their addresses
-// are made sure of by addresses.ts, their certificates by certificates.ts.
-import type { AccessControl } from '../../../core/auth/chain.ts';
 import { errorText, GatewayError } from '../../../core/base/errors.ts';
 import { LogFile } from '../../../core/base/log/log-file.ts';
 import { brief } from '../../../core/base/text/brief.ts';
 import { phrase } from '../../../core/base/text/phrases.ts';
-import type { Engine } from '../../../core/broker/broker.ts';
-import type { TlsPeers } from '../../../core/transport/tls/peers.ts';
-import type { Addresses } from '../../../gateway/addresses.ts';
-import type { ProxyConfig } from '../../../gateway/config/config.ts';
-import type { Common, Part, Prepared, Transition } from '../../../gateway/lifecycle.ts';
-import { proxyTransports } from '../../../gateway/transports.ts';
-import type { Proxies } from '../proxies.ts';
+import { snakeKeys } from '../../../core/base/text/snake-keys.ts';
+import type { PartWiring } from '../../../gateway/feature-parts.ts';
+import type { Part, Prepared, Transition } from '../../../gateway/lifecycle.ts';
+import type { JsonObject } from '../../../tools/admin/admin.ts';
+import type { ProxyConfig } from '../keys/config.ts';
+import { Proxies } from '../proxies.ts';
+import { proxyTransports } from './transports.ts';
 
 const NAME_CHARACTERS = 100;
 
-export interface ProxiesParts extends Common {
-  readonly addresses: Addresses;
-  readonly tlsPeers: TlsPeers;
-  readonly broker: () => Engine;
-  readonly access: () => AccessControl;
-}
-
 export class ProxiesPart implements Part {
   readonly name = 'proxy';
-  proxies: Proxies | null = null;
-  private readonly parts: ProxiesParts;
+  private proxies: Proxies | null = null;
+  private readonly parts: PartWiring;
   /** The proxies that were left closed for want of an address. */
   private waiting = '';
 
-  constructor(parts: ProxiesParts) {
+  constructor(parts: PartWiring) {
     this.parts = parts;
+    parts.offers.proxy = {
+      upstreams: () => snakeKeys(this.proxies?.upstreams() ?? []) as JsonObject[],
+      drain: (upstream, name, on) =>
+        this.proxies?.drain(upstream, name, on) ? { ok: true } : { ok: false, why: 'missing' },
+    };
   }
 
   async prepare({ before, next: { config }, changes, reread, dryRun, effects }: Transition): Promise<Prepared> {
@@ -39,7 +34,7 @@ export class ProxiesPart implements Part {
     // A change that rereads the files also reopens the access logs.
     const isSame = !reread && before?.config.proxy === config.proxy;
     if (!isSame && !dryRun) tryAccessLogs(config.proxy);
-    const proxies = this.proxies ?? (await this.make());
+    const proxies = this.proxies ?? this.make();
     for (const proxy of enabled.filter(({ name }) =>
       changes.some((one) => one.part === 'proxy' && one.name === name),
     )) {
@@ -55,6 +50,7 @@ export class ProxiesPart implements Part {
         if (isSame && waiting === this.waiting) return;
         this.waiting = waiting;
         this.proxies = proxies;
+        this.parts.offers.proxied = proxies;
         const failed = await proxies.apply({
           upstreams: config.upstreams,
           proxies: config.proxy.filter((one) => !waits(one)),
@@ -67,11 +63,11 @@ export class ProxiesPart implements Part {
   async stop(deadlineMs: number): Promise<void> {
     await this.proxies?.stop(deadlineMs);
     this.proxies = null;
+    this.parts.offers.proxied = undefined;
   }
 
   /** Without a proxy or pool yet. */
-  private async make(): Promise<Proxies> {
-    const { Proxies } = await import('../proxies.ts');
+  private make(): Proxies {
     const { clock, log, metrics, addresses, tlsPeers, broker, access } = this.parts;
     const transports = proxyTransports();
     const { ports } = addresses;

@@ -1,8 +1,9 @@
 // The way of a client through each proxy, as rows in the order in which proxy/connect/route.ts decides. Pure.
 import * as v from 'valibot';
-import type { Json, JsonObject, ShownConfig } from '../../../tools/admin/admin.ts';
+import type { Json, JsonObject } from '../../../tools/admin/admin.ts';
 import { isObject } from '../../../tools/admin/http/answer.ts';
 import { arrayOf, component, FLAG, NUMBER, TEXT, type TypeOf } from '../../../tools/admin/http/schema.ts';
+import type { ProxyConfig } from '../keys/config.ts';
 import type { MapOptions } from '../proxy.ts';
 
 const STEP = v.object({
@@ -100,7 +101,7 @@ function stepsOf(
 }
 
 /** @param tree the effective configuration */
-export function proxyWays(tree: JsonObject, built: ShownConfig['proxy']): TypeOf<typeof PROXY_WAY>[] {
+export function proxyWays(tree: JsonObject, built: readonly ProxyConfig[]): TypeOf<typeof PROXY_WAY>[] {
   return Object.entries((tree.proxy ?? {}) as unknown as Record<string, ShownProxy>).map(([name, proxy]) => ({
     name,
     enable: proxy.enable,

@@ -2,6 +2,7 @@
 // here knows how it balances.
 
 import * as v from 'valibot';
+import type { ChangeResult, JsonObject } from '../../../tools/admin/admin.ts';
 import { changed, fail } from '../../../tools/admin/http/answer.ts';
 import { route } from '../../../tools/admin/http/route.ts';
 import {
@@ -49,26 +50,33 @@ const UPSTREAM = component(
 );
 export type UpstreamJson = TypeOf<typeof UPSTREAM>;
 
+/** The state of the proxy's upstream pools. */
+export interface ProxyControl {
+  upstreams(): JsonObject[];
+  /** Takes a server out of its pool (existing connections continue) or puts it back; absent if unsupported. */
+  drain?(upstream: string, server: string, on: boolean): ChangeResult;
+}
+
 export const PROXY_ROUTES = [
   route('GET /proxy/upstreams', {
     text: 'upstream pools of the proxy and the health of their servers',
     role: 'viewer',
     reply: { data: arrayOf(UPSTREAM) },
-    handle: (_, { proxy }) => ({ data: (proxy?.upstreams() ?? []) as UpstreamJson[] }),
+    handle: (_, { offers }) => ({ data: (offers.proxy?.upstreams() ?? []) as UpstreamJson[] }),
   }),
   route('GET /proxy/routes', {
     text: 'where each proxy sends which clients, in the order in which it decides',
     role: 'viewer',
     reply: { data: arrayOf(PROXY_WAY) },
-    handle: (_, { config }) => ({ data: proxyWays(config.view(), config.current().proxy) }),
+    handle: (_, { config }) => ({ data: proxyWays(config.view(), config.current().proxy ?? []) }),
   }),
   route('POST /proxy/upstreams/{name}/drain', {
     text: 'takes a server out of its pool until the next restart, or puts it back; its connections stay open',
     role: 'operator',
     body: given(v.object({ server: FILLED, drain: FLAG })),
     errors: ['upstream'],
-    handle: ({ params, body }, { proxy }) => {
-      if (proxy === null) return fail('upstream');
+    handle: ({ params, body }, { offers: { proxy } }) => {
+      if (proxy === undefined) return fail('upstream');
       if (proxy.drain === undefined) return fail('unavailable', 'servers cannot be drained');
       return changed(proxy.drain(params.name, body.server, body.drain), 'upstream');
     },

@@ -1,7 +1,6 @@
 // The part that runs the rules, wired to the broker and to their other targets. The engine is loaded with the
 // first rule. REST and console list, edit and test rules through it.
 
-import type { TargetKind } from '../../../core/base/receivers.ts';
 import type { Taps } from '../../../core/bridge/nng/taps.ts';
 import type { Engine } from '../../../core/broker/broker.ts';
 import { UNSENT_TABLE } from '../../../core/mqtt/client-id.ts';
@@ -27,7 +26,7 @@ import type { RuleProblem } from '../compiler.ts';
 import type { Rules } from '../engine.ts';
 import { looseEnds } from '../keys/build.ts';
 import type { RuleConfig } from '../keys/config.ts';
-import type { PayloadDecoder, RuleOptions, RuleTarget, RuleTargets, SilentTopic, TopicAlarm } from '../rules.ts';
+import type { PayloadDecoder, RuleOptions, RuleTargets, SilentTopic, TopicAlarm } from '../rules.ts';
 import { dropPages } from '../silence-rows.ts';
 import { passOnTopics } from '../succession.ts';
 import { RetainedFetches } from './retained-fetches.ts';
@@ -35,8 +34,7 @@ import { hasLocalWindows, ownZone, ZoneProblemCache } from './time-zone.ts';
 
 export interface RuleWiringParts extends Common {
   readonly broker: () => Engine;
-  /** The running receivers of each kind, by name. */
-  readonly receivers: readonly { readonly kind: TargetKind; find(name: string): RuleTarget | undefined }[];
+  readonly findReceiver: RuleTargets['find'];
   readonly taps: Taps;
   readonly decoder: () => PayloadDecoder | null;
   readonly editor: Editor;
@@ -261,11 +259,10 @@ export class RulesControl implements RuleControl, Part {
   private async load(): Promise<Rules> {
     if (this.engine !== null) return this.engine;
     const { Rules: RuleEngine } = await import('../engine.ts');
-    const { clock, turn, log, metrics, ledger, taps, receivers } = this.parts;
+    const { clock, turn, log, metrics, ledger, taps, findReceiver } = this.parts;
     const [broker, decoder] = [this.parts.broker(), this.parts.decoder()];
-    const byKind = new Map(receivers.map((one) => [one.kind, one]));
     const targets: RuleTargets = {
-      find: ({ kind, name }) => byKind.get(kind)?.find(name),
+      find: findReceiver,
       mayRefuse: () => isScarce(broker.journal),
       barrier: (hold) => broker.journal.barrier(hold),
       tap: (name, taker) => taps.add(name, taker),

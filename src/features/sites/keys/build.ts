@@ -2,7 +2,10 @@
 // because REST can change a bridge without any file being read.
 import { topicCaveat, topicObjection } from '../../../core/mqtt/service-topics.ts';
 import { siteTopics } from '../../../core/mqtt/site-topics.ts';
-import type { Config, SiteConfig } from '../../../gateway/config/config.ts';
+import type { Config } from '../../../gateway/config/config.ts';
+import type { CheckedRoot } from '../../../gateway/config/schema/schema.ts';
+import type { Sink } from '../../../gateway/config/sink.ts';
+import type { SiteConfig } from './schema.ts';
 
 function requestTopic({ topicPrefix, name }: SiteConfig): string {
   return siteTopics(topicPrefix, name).request;
@@ -31,4 +34,11 @@ export function uplinkProblem({ site, bridges }: Pick<Config, 'site' | 'bridges'
   const objection = bridge.enable ? topicObjection(bridge.preset, requestTopic(site)) : null;
   if (objection !== null) return `${objection}, and site.topic_prefix and site.name make ${requestTopic(site)}`;
   return bridge.retainAvailable ? null : `reports are retained messages, but ${key}.retain_available is off`;
+}
+
+export function checkSite({ site }: CheckedRoot, sink: Sink, config: Config): void {
+  if (site === null) return;
+  const [problem, caveat] = [uplinkProblem(config), uplinkCaveat(config)];
+  if (problem !== null) sink.refuse(site, 'bridge', problem);
+  if (caveat !== null) sink.doubt(site, ...caveat);
 }

@@ -5,6 +5,8 @@
 import { SITE_PREFIX, siteNameProblem, sitePrefixProblem } from '../../../core/mqtt/site-topics.ts';
 import { CREDENTIALS, HARMLESS, LOGINS, ROLE } from '../../../gateway/config/schema/access.ts';
 import { block, list, named, optional } from '../../../gateway/config/schema/blocks.ts';
+import type { Effective } from '../../../gateway/config/schema/effective.ts';
+import type { ValueOf } from '../../../gateway/config/schema/key.ts';
 import { duration, flag, int, text, word } from '../../../gateway/config/schema/keys.ts';
 import { ALWAYS, is } from '../../../gateway/config/schema/when.ts';
 
@@ -110,3 +112,5 @@ export const REMOTE_CHANGES = block(
     text: 'Limits on changes over REST and over the uplink of a site: docs/reference/change-details.md.',
   },
 );
+
+export type SiteConfig = Effective<NonNullable<ValueOf<typeof SITE>>>;

@@ -4,8 +4,8 @@
 import type { Timer } from '../../../core/base/clock.ts';
 import type { ChannelLink, ChannelUser } from '../../../core/bridge/bridge.ts';
 import { type SiteTopics, siteTopics } from '../../../core/mqtt/site-topics.ts';
-import type { SiteConfig } from '../../../gateway/config/config.ts';
 import type { Author } from '../../../tools/admin/admin.ts';
+import type { SiteConfig } from '../keys/schema.ts';
 import type { SiteOperator } from '../operators.ts';
 import { SiteReporter } from '../reporter.ts';
 import { type SignedApi, SiteResponder } from '../responder.ts';

@@ -12,7 +12,6 @@ import * as codes from '../../../core/mqtt/reason.ts';
 import type { Config, MqttBridgeConfig } from '../../../gateway/config/config.ts';
 import type { Author } from '../../../tools/admin/admin.ts';
 import { triedCut } from '../../dry-runs/list.ts';
-import type { Proxies } from '../../proxy/proxies.ts';
 import { type ConnectDigests, connectDigests, mayCause } from './refusals.ts';
 
 /** While nobody has connected, a further client is disconnected after this time, up to this many. */
@@ -28,6 +27,14 @@ const BAD_PACKETS: readonly DropCause[] = ['malformed', 'packet-too-large'];
 const ANY_LISTENER = 'any listener';
 const ANY_PEER = 'any bridge or proxy';
 
+/** The clients that proxies serve. */
+export interface ProxiedClients {
+  /** Ends one session of a proxy, so that its client connects again under the present rules. */
+  endOne(proxy: string): void;
+  /** How many clients have come to a proxy since that monotonic time, and are served now. */
+  servedCount(proxy: string, sinceMs?: number): number;
+}
+
 export interface HealthParts {
   readonly clock: Clock;
   readonly metrics: Metrics;
@@ -37,7 +44,7 @@ export interface HealthParts {
   /** The configuration with which this process has started. */
   readonly started: () => Config;
   readonly bridges: () => readonly BridgeStatus[];
-  readonly proxies: () => Proxies | null;
+  readonly proxies: () => ProxiedClients | null;
   /** Null while the gateway is not a site. */
   readonly uplink: () => Uplink | null;
 }

@@ -464,6 +464,5 @@ function withoutService(config: Config): Config {
     plugins: [],
     presets: [],
     site: null,
-    sparkplug: { ...config.sparkplug, enable: false },
   };
 }

@@ -4,16 +4,8 @@
 import { isIP } from 'node:net';
 import { isLoopback } from '../../../core/base/net/networks.ts';
 import { PHRASES } from '../../../core/base/text/phrases.ts';
-import { checkEngine } from '../../../features/aedes/keys.ts';
-import { buildProxies, buildUpstreams, type HasEnv } from '../../../features/proxy/keys/build.ts';
-import type { ProxyConfig } from '../../../features/proxy/keys/config.ts';
-import { leadsTo } from '../../../features/proxy/keys/schema.ts';
-import { buildRules } from '../../../features/rules/keys/build.ts';
-import { uplinkCaveat, uplinkProblem } from '../../../features/sites/keys/build.ts';
-import { REMOTE_CHANGES, SITE, SITES } from '../../../features/sites/keys/schema.ts';
-import { SPARKPLUG } from '../../../features/sparkplug/keys.ts';
-import { buildTables } from '../../../features/tables/keys/build.ts';
-import type { Config } from '../config.ts';
+import { FEATURES } from '../../../features/features.ts';
+import type { Config, FeatureConfig, PersistenceConfig } from '../config.ts';
 import type { ListenerConfig } from '../listeners.ts';
 import { locksAnything } from '../locks.ts';
 import { warnLoops } from '../loops.ts';
@@ -27,26 +19,22 @@ import { warnOfWear } from '../wear.ts';
 import { lacksFirstUser } from '../web-users.ts';
 import { buildAuth } from './auth.ts';
 import { buildMqttBridges, buildNng, meetingPoint } from './bridges.ts';
-import {
-  buildBroker,
-  buildHttpServer,
-  buildLog,
-  buildMetrics,
-  buildPersistence,
-  buildPresets,
-  buildRecord,
-  buildTracing,
-  buildWebhook,
-} from './core.ts';
+import { buildBroker, buildHttpServer, buildLog, buildMetrics, buildPersistence, buildPresets } from './core.ts';
 import { buildListeners, checkListenerCertificates, type OpenListener } from './listeners.ts';
 import { buildQuotas, buildTopics, buildValidation } from './topics.ts';
-import { address } from './values.ts';
 
 const NO_USER = `there is none, so the console, the REST API and its /metrics admit nobody; ${PHRASES.firstUser}`;
 
-export function buildConfig(root: CheckedRoot, hasEnv: HasEnv, sink: Sink): Config {
+/** What features need to build their sections. */
+export interface BuildContext {
+  readonly hasEnv: (name: string) => boolean;
+  readonly persistence: PersistenceConfig;
+  /** Whether a connection to this loopback address reaches the gateway's own broker. */
+  readonly isOwn: (server: BoundAddress) => boolean;
+}
+
+export function buildConfig(root: CheckedRoot, hasEnv: BuildContext['hasEnv'], sink: Sink): Config {
   const open = buildListeners(root, sink);
-  const proxy = buildProxies(root, hasEnv, sink);
   const entrances = entrancesOf(open, root);
   const auth = buildAuth(
     root,
@@ -55,29 +43,20 @@ export function buildConfig(root: CheckedRoot, hasEnv: HasEnv, sink: Sink): Conf
     sink,
   );
   const persistence = buildPersistence(root, sink);
+  const isOwn = (server: BoundAddress): boolean => entrances.some((own) => reaches(server, own));
   const config: Config = {
     listeners: open.map((listener) => closeListener(listener, auth.allowAnonymous)),
     mqtt: effective(MQTT, root.mqtt),
     auth,
     persistence,
-    record: buildRecord(root, persistence, sink),
     bridges: { nng: buildNng(root, sink), mqtt: buildMqttBridges(root, persistence.enable, sink) },
-    sparkplug: effective(SPARKPLUG, root.sparkplug),
     plugins: root.plugins,
     topics: buildTopics(root, sink),
     validation: buildValidation(root, sink),
     quotas: buildQuotas(root, sink),
-    rules: buildRules(root, (server) => entrances.some((own) => reaches(server, own)), sink),
-    tables: buildTables(root, [persistence.path, root.record.path], sink),
-    proxy,
-    upstreams: buildUpstreams(root, hasEnv, sink),
+    ...buildFeatures(root, sink, { hasEnv, persistence, isOwn }),
     httpServer: buildHttpServer(root, sink),
-    site: effective(SITE, root.site),
-    sites: effective(SITES, root.sites),
-    remoteChanges: effective(REMOTE_CHANGES, root.remote_changes),
     metrics: buildMetrics(root, sink),
-    webhook: buildWebhook(root, sink),
-    tracing: buildTracing(root, sink),
     log: buildLog(root, sink),
     broker: buildBroker(root, sink),
     presets: buildPresets(root, sink),
@@ -85,29 +64,24 @@ export function buildConfig(root: CheckedRoot, hasEnv: HasEnv, sink: Sink): Conf
   checkAddresses(config, sink);
   checkListenerCertificates(root, config.listeners, sink);
   if (root.http_server !== null && lacksFirstUser(config)) sink.doubt(root.http_server, 'users', NO_USER);
-  const uplink = uplinkProblem(config);
-  if (root.site !== null && uplink !== null) sink.refuse(root.site, 'bridge', uplink);
-  const caveat = uplinkCaveat(config);
-  if (root.site !== null && caveat !== null) sink.doubt(root.site, ...caveat);
   for (const pattern of config.remoteChanges.locked)
     if (!locksAnything(pattern))
       sink.refuse(root.remote_changes, 'locked', `${pattern} is not a key, so it would lock nothing`);
-  checkEngine(root, config.persistence.enable, sink);
+  for (const { keys } of FEATURES) keys?.check?.(root, sink, config);
   warnLoops(config.bridges.nng, sink);
   warnOfWear(config, sink);
   return freeze(config);
 }
 
-function bindsOf({ host, port, otherBinds }: ProxyConfig): readonly { readonly host: string; readonly port: number }[] {
-  return [{ host, port }, ...otherBinds];
+function buildFeatures(root: CheckedRoot, sink: Sink, context: BuildContext): FeatureConfig {
+  return Object.assign({ proxy: [], upstreams: [] }, ...FEATURES.map(({ keys }) => keys?.build?.(root, sink, context)));
 }
 
 /** The TCP addresses through which clients reach the broker. */
-function entrancesOf(listeners: readonly OpenListener[], { proxy }: CheckedRoot): BoundAddress[] {
-  const fronts = [...proxy.values()].filter((one) => one.enable && leadsTo(one).includes('local'));
+function entrancesOf(listeners: readonly OpenListener[], root: CheckedRoot): BoundAddress[] {
   return [
     ...listeners.filter(({ kind }) => kind !== 'unix'),
-    ...fronts.flatMap(({ bind }) => bind.map((one) => address(one))),
+    ...FEATURES.flatMap(({ keys }) => keys?.entrances?.(root) ?? []),
   ];
 }
 
@@ -122,7 +96,7 @@ function closeListener({ anonymous, ...listener }: OpenListener, fallback: boole
   return { ...listener, allowAnonymous: anonymous ?? byDefault };
 }
 
-interface BoundAddress {
+export interface BoundAddress {
   readonly host: string;
   readonly port: number;
   readonly ipv6Only?: boolean;
@@ -140,7 +114,8 @@ function checkAddresses(config: Config, sink: Sink): void {
     claims.push({ key: `listeners.${l.name}.bind`, host: l.host, port: l.port, ipv6Only: l.ipv6Only, at: l.source });
   for (const p of config.proxy)
     if (p.enable)
-      for (const { host, port } of bindsOf(p)) claims.push({ key: `proxy.${p.name}.bind`, host, port, at: p.source });
+      for (const { host, port } of [p, ...p.otherBinds])
+        claims.push({ key: `proxy.${p.name}.bind`, host, port, at: p.source });
   const { httpServer: http, metrics } = config;
   if (http !== null) claims.push({ key: 'http_server.port', host: http.ipAddr, port: http.port, at: http.source });
   if (metrics !== null)

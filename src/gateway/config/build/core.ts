@@ -1,13 +1,9 @@
 // Builds the core sections from the checked tree, with cross-key checks. These are MqttConfig, PersistenceConfig,
-// HttpServerConfig, MetricsConfig, WebhookConfig, LogConfig and BrokerConfig. Pure: problems go to the sink.
+// HttpServerConfig, MetricsConfig, LogConfig and BrokerConfig. Pure: problems go to the sink.
 
 import { isLoopback } from '../../../core/base/net/networks.ts';
 import { isPostgresUrl } from '../../../core/base/net/postgres-url.ts';
-import { hostOf } from '../../../core/base/net/url.ts';
 import { PHRASES } from '../../../core/base/text/phrases.ts';
-import { RECORD } from '../../../features/recording/keys.ts';
-import { TRACING } from '../../../features/tracing/keys.ts';
-import { WEBHOOK } from '../../../features/webhook/keys.ts';
 import type {
   BrokerConfig,
   HttpServerConfig,
@@ -15,9 +11,6 @@ import type {
   MetricsConfig,
   PersistenceConfig,
   PresetSession,
-  RecordConfig,
-  TracingConfig,
-  WebhookConfig,
 } from '../config.ts';
 import { BROKER } from '../schema/broker.ts';
 import { effective } from '../schema/effective.ts';
@@ -28,7 +21,7 @@ import type { CheckedRoot } from '../schema/schema.ts';
 import type { Sink } from '../sink.ts';
 import { buildWebUsers } from '../web-users.ts';
 import { warnOfNoAudience } from './auth.ts';
-import { address, checkAuthorities, checkHttpUrl, qos, tlsClient, tlsServer } from './values.ts';
+import { address, checkAuthorities, qos, tlsServer } from './values.ts';
 
 export function buildPersistence(root: CheckedRoot, sink: Sink): PersistenceConfig {
   const { persistence, sqlite } = root;
@@ -47,14 +40,6 @@ export function buildPersistence(root: CheckedRoot, sink: Sink): PersistenceConf
   // With PostgreSQL no such file is made, but accounts, logins and recordings lie beside it.
   const path = settings.path || (url === '' ? '' : 'data/tidegate.db');
   return { ...settings, url, path, enable, origin, source: sink.at(persistence) };
-}
-
-export function buildRecord(root: CheckedRoot, persistence: PersistenceConfig, sink: Sink): RecordConfig {
-  const { topics, path } = root.record;
-  if (topics.length > 0 && path === '' && !persistence.enable)
-    sink.refuse(root.record, 'path', 'is missing: without persistence.path there is no folder for the recording');
-  if (path !== '' && path === persistence.path) sink.refuse(root.record, 'path', 'is the persistence database');
-  return effective(RECORD, root.record);
 }
 
 export function buildPresets({ preset }: CheckedRoot, sink: Sink): PresetSession[] {
@@ -131,35 +116,6 @@ export function buildMetrics(root: CheckedRoot, sink: Sink): MetricsConfig | nul
     sink.expose(metrics, 'bind', PHRASES.openMetrics);
   }
   return { bind: metrics.bind, auth: metrics.auth, host, port, source: sink.at(metrics) };
-}
-
-export function buildWebhook(root: CheckedRoot, sink: Sink): WebhookConfig | null {
-  const { webhook } = root;
-  if (webhook === null || !webhook.enable) return null;
-  checkService(webhook, sink);
-  const own = effective(WEBHOOK, webhook);
-  return { ...own, tls: webhook.tls === null ? null : tlsClient(webhook.tls), source: sink.at(webhook) };
-}
-
-/** Checks the url and tls of an HTTP service that the gateway posts to. */
-function checkService(
-  block: { readonly url: string; readonly tls: Parameters<typeof tlsClient>[0] | null },
-  sink: Sink,
-): void {
-  const { url, tls } = block;
-  checkHttpUrl(block, url, sink);
-  if (tls !== null && tls.cert !== null && tls.key === null) sink.refuse(tls, 'key', 'is required together with cert');
-}
-
-export function buildTracing(root: CheckedRoot, sink: Sink): TracingConfig | null {
-  const { tracing } = root;
-  if (tracing === null || !tracing.enable) return null;
-  checkService(tracing, sink);
-  const isPlain = tracing.url.startsWith('http:') && URL.canParse(tracing.url);
-  if (tracing.headers.length > 0 && isPlain && !isLoopback(hostOf(new URL(tracing.url))))
-    sink.doubt(tracing, 'headers', 'headers cross the network in clear; https:// is safer');
-  const { enable: _, ...keys } = effective(TRACING, tracing);
-  return { ...keys, tls: tracing.tls === null ? null : tlsClient(tracing.tls), source: sink.at(tracing) };
 }
 
 export function buildLog(root: CheckedRoot, sink: Sink): LogConfig {

@@ -118,3 +118,13 @@ export function proxyProtocolFrom(
 export function checkHttpUrl(block: object, url: string, sink: Sink): void {
   if (!/^https?:\/\/[^\s/]+/.test(url) || !URL.canParse(url)) sink.refuse(block, 'url', PHRASES.httpUrl);
 }
+
+/** Checks the url and tls of an HTTP service that the gateway posts to. */
+export function checkService(
+  block: { readonly url: string; readonly tls: Parameters<typeof tlsClient>[0] | null },
+  sink: Sink,
+): void {
+  const { url, tls } = block;
+  checkHttpUrl(block, url, sink);
+  if (tls !== null && tls.cert !== null && tls.key === null) sink.refuse(tls, 'key', 'is required together with cert');
+}

@@ -48,7 +48,7 @@ type Unplaced<T> = T extends Leaf
 type NameOf<K, V> = [V] extends [Ignored | null] ? never : K extends string ? `${Camel<K>}${Unit<V>}` : never;
 
 /** max_send_queue_len -> maxSendQueueLen, reconnect_max -> reconnectMaxMs. */
-function codeName(key: string, { counts }: Pick<KeyDoc, 'counts'>): string {
+export function codeName(key: string, { counts }: Pick<KeyDoc, 'counts'>): string {
   const words = key.split('_').map((word) => (Object.hasOwn(WORDS, word) ? WORDS[word as keyof Words] : word));
   const [first, ...rest] = words;
   return first + rest.map((word) => word.charAt(0).toUpperCase() + word.slice(1)).join('') + (counts ?? '');

@@ -1,16 +1,10 @@
 // The whole schema: every key with its type, default, unit, description and restart flag. Read by config/load.ts and
 // config/converting.ts (checking), edits/keys.ts and scripts/docs/reference.ts (etc/ and docs/). Each section
-// is in the file of the same name.
+// is in the file of the same name, or in its feature.
 
-import { PROXY } from '../../../features/proxy/keys/schema.ts';
-import { UPSTREAMS } from '../../../features/proxy/keys/upstreams.ts';
-import { RECORD } from '../../../features/recording/keys.ts';
-import { RULES } from '../../../features/rules/keys/schema.ts';
-import { REMOTE_CHANGES, SITE, SITES } from '../../../features/sites/keys/schema.ts';
-import { SPARKPLUG } from '../../../features/sparkplug/keys.ts';
-import { TABLES } from '../../../features/tables/keys/schema.ts';
-import { TRACING } from '../../../features/tracing/keys.ts';
-import { WEBHOOK } from '../../../features/webhook/keys.ts';
+import type { DeclaredSections } from '../../../core/base/declared.ts';
+import { placed } from '../../../core/base/placed.ts';
+import { FEATURES } from '../../../features/features.ts';
 import { HARMLESS, RESTRICTION } from './access.ts';
 import { AUTH } from './auth.ts';
 import { block, list, withAccess } from './blocks.ts';
@@ -18,7 +12,7 @@ import { BRIDGES } from './bridges.ts';
 import { BROKER } from './broker.ts';
 import { FOREIGN } from './foreign.ts';
 import { HTTP_SERVER } from './http-server.ts';
-import type { ValueOf } from './key.ts';
+import type { Key, ValueOf } from './key.ts';
 import { text } from './keys.ts';
 import { LISTENERS } from './listeners.ts';
 import { LOG } from './log.ts';
@@ -43,33 +37,31 @@ const PLUGINS = list(
   },
 );
 
-/** Sections of this gateway, in the order of the reference. */
-export const SECTIONS = {
+const OWN_SECTIONS = {
   listeners: LISTENERS,
   mqtt: withAccess(HARMLESS, MQTT),
   auth: AUTH,
   persistence: withAccess(HARMLESS, PERSISTENCE),
-  record: withAccess(HARMLESS, RECORD),
-  sparkplug: withAccess(HARMLESS, SPARKPLUG),
   topics: withAccess(HARMLESS, TOPICS),
   validation: withAccess(HARMLESS, VALIDATION),
   quotas: withAccess(HARMLESS, QUOTAS),
   bridges: BRIDGES,
-  rules: RULES,
-  tables: TABLES,
   plugins: PLUGINS,
-  proxy: PROXY,
-  upstreams: withAccess(HARMLESS, UPSTREAMS),
   http_server: HTTP_SERVER,
-  site: SITE,
-  sites: withAccess(HARMLESS, SITES),
-  remote_changes: withAccess(HARMLESS, REMOTE_CHANGES),
   metrics: METRICS,
-  webhook: withAccess(HARMLESS, WEBHOOK),
-  tracing: withAccess(HARMLESS, TRACING),
   log: withAccess(HARMLESS, LOG),
   broker: withAccess(HARMLESS, BROKER),
 };
+
+/** The sections that features declare. */
+export const FEATURE_SECTIONS = FEATURES.flatMap(({ keys }) =>
+  Object.entries(keys?.sections ?? {}).map(([name, value]) => ({ name, value, after: keys?.after })),
+);
+
+type AllSections = typeof OWN_SECTIONS & Pick<DeclaredSections, keyof DeclaredSections>;
+
+/** Sections of this gateway, in the order of the reference. */
+export const SECTIONS = Object.fromEntries(placed<Key<unknown>>(OWN_SECTIONS, FEATURE_SECTIONS)) as AllSections;
 
 /** Our sections plus the recognised NanoMQ ones. */
 export const ROOT_FIELDS = { ...SECTIONS, ...FOREIGN };

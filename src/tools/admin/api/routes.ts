@@ -1,16 +1,9 @@
-// The single list of all operations.
+// All operations: the gateway's own, and those that features declare.
 
-import { ACCOUNT_ROUTES } from '../../../features/accounts/routes.ts';
-import { PROBE_ROUTES } from '../../../features/connection-test/routes.ts';
-import { PROXY_ROUTES } from '../../../features/proxy/routes/routes.ts';
-import { HISTORY_ROUTES } from '../../../features/recording/routes/history.ts';
-import { RECORDING_ROUTES } from '../../../features/recording/routes/recordings.ts';
-import { REPLAY_ROUTES } from '../../../features/recording/routes/replays.ts';
-import { RULE_ROUTES } from '../../../features/rules/routes.ts';
-import { SITE_ROUTES } from '../../../features/sites/routes.ts';
-import { SPARKPLUG_ROUTES } from '../../../features/sparkplug/routes.ts';
-import { CLUSTER_ROUTES, guarded } from '../../../features/standby/routes.ts';
-import { MQTT_BRIDGE_ROUTES } from '../../../features/uplinks/routes.ts';
+import type { DeclaredRoutes } from '../../../core/base/declared.ts';
+import { placed } from '../../../core/base/placed.ts';
+import { FEATURES } from '../../../features/features.ts';
+import { guarded } from '../../../features/standby/routes.ts';
 import type { ClusterControl } from '../admin.ts';
 import { json } from '../http/answer.ts';
 import { type ApiRoute, route } from '../http/route.ts';
@@ -38,42 +31,34 @@ import { PROMETHEUS_ROUTE, STATUS_ROUTES } from './status.ts';
 import { TOPIC_ROUTES } from './topics.ts';
 import { USER_ROUTES } from './users.ts';
 
-const OPERATIONS = [
-  ...INSPECT_ROUTES,
-  ...STATUS_ROUTES,
-  ...CLUSTER_ROUTES,
-  ...SITE_ROUTES,
-  ...CLIENT_ROUTES,
-  ...PUBLISH_ROUTES,
-  ...MESSAGE_ROUTES,
-  ...FOLLOW_ROUTES,
-  ...DROP_ROUTES,
-  ...QUEUE_ROUTES,
-  ...CONFIGURATION_ROUTES,
-  ...MQTT_BRIDGE_ROUTES,
-  ...NNG_ROUTES,
-  ...PROBE_ROUTES,
-  ...RULE_ROUTES,
-  ...RETAINED_ROUTES,
-  ...DELAYED_ROUTES,
-  ...QUOTA_ROUTES,
-  ...BATCH_ROUTES,
-  ...TOPIC_ROUTES,
-  ...SPARKPLUG_ROUTES,
-  ...HISTORY_ROUTES,
-  ...RECORDING_ROUTES,
-  ...REPLAY_ROUTES,
-  ...EVENT_ROUTES,
-  ...SECURITY_ROUTES,
-  ...USER_ROUTES,
-  ...ACCOUNT_ROUTES,
-  ...PROXY_ROUTES,
-  ...SETTING_ROUTES,
-  ...SESSION_ROUTES,
-];
+/** The groups of operations, in the order of the reference. */
+const OWN = {
+  inspect: INSPECT_ROUTES,
+  status: STATUS_ROUTES,
+  client: CLIENT_ROUTES,
+  publish: PUBLISH_ROUTES,
+  message: MESSAGE_ROUTES,
+  follow: FOLLOW_ROUTES,
+  drop: DROP_ROUTES,
+  queue: QUEUE_ROUTES,
+  configuration: CONFIGURATION_ROUTES,
+  nng: NNG_ROUTES,
+  retained: RETAINED_ROUTES,
+  delayed: DELAYED_ROUTES,
+  quota: QUOTA_ROUTES,
+  batch: BATCH_ROUTES,
+  topic: TOPIC_ROUTES,
+  event: EVENT_ROUTES,
+  security: SECURITY_ROUTES,
+  user: USER_ROUTES,
+  setting: SETTING_ROUTES,
+  session: SESSION_ROUTES,
+};
+
+type AnyOperation = ((typeof OWN)[keyof typeof OWN] | DeclaredRoutes[keyof DeclaredRoutes])[number];
 
 /** The request and response types of each operation below /api/v4, by its id. */
-export type Operations = { [Types in NonNullable<(typeof OPERATIONS)[number]['types']> as Types['id']]: Types };
+export type Operations = { [Types in NonNullable<AnyOperation['types']> as Types['id']]: Types };
 
 const DESCRIPTION = route('GET /openapi.json', {
   text: 'this description',
@@ -83,7 +68,10 @@ const DESCRIPTION = route('GET /openapi.json', {
 });
 
 /** All routes with their whole paths. */
-export function allRoutes(cluster?: ClusterControl): readonly ApiRoute[] {
-  const below = OPERATIONS.map((one) => ({ ...one, path: `/api/v4${one.path}`.replace(/\/$/, '') }));
+export async function allRoutes(cluster?: ClusterControl): Promise<readonly ApiRoute[]> {
+  const declared = FEATURES.flatMap(({ name, routes }) => (routes === undefined ? [] : { name, ...routes }));
+  const added = await Promise.all(declared.map(async (one) => ({ ...one, value: await one.load() })));
+  const operations = placed<readonly ApiRoute[]>(OWN, added).flatMap(([, group]) => group);
+  const below = operations.map((one) => ({ ...one, path: `/api/v4${one.path}`.replace(/\/$/, '') }));
   return [...HEALTH_ROUTES, ...below, PROMETHEUS_ROUTE, DESCRIPTION].map((one) => guarded(one, cluster));
 }

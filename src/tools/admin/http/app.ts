@@ -139,7 +139,7 @@ export class App {
 
   /** Loads the router and returns the request listener for a node:http server. */
   async listener(): Promise<RequestListener> {
-    this.routes = (await import('../api/routes.ts')).allRoutes(this.parts.cluster);
+    this.routes = await (await import('../api/routes.ts')).allRoutes(this.parts.cluster);
     const { PatternRouter } = await import('hono/router/pattern-router');
     const router = new PatternRouter<ApiRoute>();
     for (const route of this.routes) router.add('ALL', route.path.replaceAll('{', ':').replaceAll('}', ''), route);

@@ -4,14 +4,9 @@
 import { type Command, Option } from 'commander';
 import { isSoundState } from '../../../core/base/bridge-state.ts';
 import { GatewayError } from '../../../core/base/errors.ts';
-import { addAccountCommands } from '../../../features/accounts/cli.ts';
-import type { UpstreamServerJson } from '../../../features/proxy/routes/routes.ts';
-import { addEventsCommand } from '../../../features/recording/cli/events.ts';
-import { addRecordingCommands } from '../../../features/recording/cli/recording.ts';
-import { addRuleCommands } from '../../../features/rules/cli.ts';
+import { placed } from '../../../core/base/placed.ts';
+import { FEATURES } from '../../../features/features.ts';
 import { type DeskOptions, deskOptions } from '../../../features/sites/cli/options.ts';
-import { addSparkplugCommands } from '../../../features/sparkplug/cli.ts';
-import { addClusterCommands } from '../../../features/standby/cli/cluster.ts';
 import type { BridgeNodeJson } from '../../../features/uplinks/routes.ts';
 import type { BridgeStatusJson } from '../../admin/api/bridges.ts';
 import type { ClientJson } from '../../admin/api/clients.ts';
@@ -225,41 +220,6 @@ function namedValues(values: Readonly<Record<string, number>>): string {
   return all.map(([name, count]) => `${name} ${String(count)}`).join(', ');
 }
 
-const UPSTREAM_COLUMNS: readonly Column<UpstreamServerJson & { upstream: string }>[] = [
-  column('UPSTREAM', 'upstream'),
-  column('SERVER', 'server'),
-  column('ADDRESS', 'address'),
-  column('FROM', 'from'),
-  column('STATE', 'state'),
-  column('WEIGHT', 'weight', true),
-  column('OPEN', 'connections', true),
-  column('SERVED', 'served', true),
-  column('FAILS', 'fails', true),
-  column('ERROR', 'last_error'),
-];
-
-interface UpstreamOptions {
-  readonly drain?: string;
-  readonly undrain?: string;
-}
-
-/** Lists the proxy's pools, one row per server; or drains or undrains a server of `pool`. */
-async function upstreams(work: Work, { drain, undrain }: UpstreamOptions, pool: string): Promise<void> {
-  const server = drain ?? undrain;
-  if (server !== undefined) {
-    if (pool === '') throw new GatewayError('CLI-USAGE', 'draining a server requires the name of its pool');
-    const body = { server, drain: drain !== undefined };
-    await work.call('POST /proxy/upstreams/{name}/drain', { name: pool, body });
-    say(work, { upstream: pool, ...body }, drain === undefined ? 'takes clients again\n' : 'drained\n');
-    return;
-  }
-  const { data: pools } = await work.call('GET /proxy/upstreams');
-  const wanted = pools.filter(({ name }) => pool === '' || name === pool);
-  if (pool !== '' && wanted.length === 0) throw new GatewayError('CLI-FAILED', `there is no upstream named ${pool}`);
-  const rows = wanted.flatMap(({ name, servers }) => servers.map((row) => ({ upstream: name, ...row })));
-  show(work, rows, UPSTREAM_COLUMNS);
-}
-
 const ACTIONS = ['publish', 'subscribe', 'deliver', 'connect'] as const;
 
 type ExplainOptions = Partial<InputOf<'GET /access/explain'>>;
@@ -340,11 +300,9 @@ function addLists(ctl: Command, add: Adder): void {
     kick(work, id, options.session === true),
   ).option('--session', 'end its session too');
   add(ctl, 'bridges', 'bridges and their state', bridges);
-  add<UpstreamOptions>(ctl, 'upstreams [pool]', 'servers behind the proxy', (work, options, [pool]) =>
-    upstreams(work, options, pool),
-  )
-    .option('--drain <server>', 'stop sending new clients to this server')
-    .option('--undrain <server>', 'resume sending clients to this server');
+}
+
+function addTopicLists(ctl: Command, add: Adder): void {
   addTopicCommand(ctl, add);
   add<RetainedOptions>(ctl, 'retained', 'retained messages', retained)
     .option('--filter <filter>', 'topic filter')
@@ -361,12 +319,12 @@ function addLists(ctl: Command, add: Adder): void {
 }
 
 /** Adds `ctl` and its subcommands to the program. */
-export function registerCtl(
+export async function registerCtl(
   program: Command,
   context: Context,
   env: Env = process.env,
   tty = process.stdout.isTTY,
-): void {
+): Promise<void> {
   const ctl = program
     .command('ctl')
     .description('inspect and control a running gateway through its REST API')
@@ -387,20 +345,20 @@ export function registerCtl(
     .enablePositionalOptions(false);
   deskOptions(ctl);
   const add = adder(ctl, context, env);
-  addLists(ctl, add);
-  addWaitCommand(ctl, context.io, (work) => withClient(ctl.opts<TargetOptions>(), env, context, work));
-  addBridgeCommands(ctl, add, context);
-  addQueueCommands(ctl, add);
-  addRuleCommands(ctl, add);
-  addRecordingCommands(ctl, add);
-  addAccountCommands(ctl, add);
-  addUserCommands(ctl, add);
-  addSparkplugCommands(ctl, add);
-  addEventsCommand(ctl, add);
-  addFollowCommands(ctl, add);
-  addClusterCommands(ctl, add);
-  addConfigCommands(ctl, add);
-  addReloadCommands(ctl, add, (code) => context.exit(code));
+  const own: Record<string, (ctl: Command, add: Adder) => void> = {
+    lists: addLists,
+    topics: addTopicLists,
+    wait: () => addWaitCommand(ctl, context.io, (work) => withClient(ctl.opts<TargetOptions>(), env, context, work)),
+    bridge: () => addBridgeCommands(ctl, add, context),
+    queue: addQueueCommands,
+    user: addUserCommands,
+    follow: addFollowCommands,
+    config: addConfigCommands,
+    reload: () => addReloadCommands(ctl, add, (code) => context.exit(code)),
+  };
+  const declared = FEATURES.flatMap((feature) => feature.ctl ?? []);
+  const added = await Promise.all(declared.map(async (one) => ({ ...one, value: await one.load() })));
+  for (const [, addGroup] of placed(own, added)) addGroup(ctl, add);
   add<ExplainOptions>(
     ctl,
     'explain [client] [action] [topic]',

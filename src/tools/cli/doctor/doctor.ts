@@ -2,10 +2,10 @@
 // does not disturb a running one. Exit codes: 0 no failures (warnings allowed), 1 failures, 78 invalid configuration.
 
 import type { Command } from 'commander';
+import { placed } from '../../../core/base/placed.ts';
 import { withNoun } from '../../../core/base/text/plural.ts';
-import { checkPeers, type PeersContext } from '../../../features/connection-test/doctor.ts';
+import { FEATURES } from '../../../features/features.ts';
 import { checkRules } from '../../../features/rules/part/part.ts';
-import { runningUplinks } from '../../../features/uplinks/doctor.ts';
 import { loadConfig } from '../../../gateway/config/load.ts';
 import { formatProblem } from '../../../gateway/config/problem.ts';
 import { installationWarnings } from '../../../gateway/installation/installation.ts';
@@ -16,10 +16,10 @@ import { localGateways } from '../ctl/local.ts';
 import { configOptions, type StartOptions } from '../start.ts';
 import { checkCertificates } from './certificates.ts';
 import { checkDisk, checkFiles, isDenied } from './files.ts';
-import { type Finding, Findings } from './finding.ts';
+import { type DoctorCheck, type Examination, type Finding, Findings } from './finding.ts';
 import { checkInterfaces } from './interfaces.ts';
 import { checkClock, checkLimits, checkMemory, checkService } from './machine.ts';
-import { checkPorts, hasUnknownGateway } from './ports.ts';
+import { checkPorts } from './ports.ts';
 import { checkRunning, runningOtherFiles } from './running.ts';
 import { serviceView } from './service-files.ts';
 
@@ -60,36 +60,33 @@ export async function doctor(
   if (failure)
     configuration.fail(`a start would fail: ${failure}`, 'correct the key or the file that the message names');
   else if (warnings.length === 0) configuration.ok(loaded.file ?? 'built-in defaults');
-  const peersContext = async (): Promise<PeersContext> => ({
-    running: pids.length > 0,
-    uplinks: hasUnknownGateway(config, pids) ? null : await runningUplinks(loaded, gateways, others),
+  const examination: Examination = {
+    loaded,
+    cwd,
+    isDenied: (key) => isDenied(denied, key),
+    dials: options.peers !== false,
+    gateways,
+    others,
     announce: (text) => io.stderr.write(`note: ${text}\n`),
-  });
-  const tables = config.tables.filter(({ name }) => !isDenied(denied, `tables.${name}.path`));
-  const examine = async (): Promise<Finding[]> => [
-    ...access.list,
-    ...configuration.list,
-    ...(await checkRunning(gateways.filter(({ pid }) => !others.includes(pid)))),
-    ...(await checkPorts(config, pids, others)),
-    ...files,
-    ...(config.persistence.url === ''
-      ? checkDisk(config, cwd)
-      : await (await import('../../../features/standby/doctor.ts')).checkDatabase(config)),
-    ...(tables.length === 0
-      ? []
-      : await (await import('../../../features/tables/doctor.ts')).checkTables(
-          { ...config, tables },
-          cwd,
-          options.peers !== false,
-        )),
-    ...checkLimits(config),
-    ...checkMemory(config),
-    ...(await checkClock()),
-    ...checkCertificates(loaded, cwd),
-    ...(await checkInterfaces(config)),
-    ...(options.peers === false ? [] : await checkPeers(config, await peersContext())),
-    ...(await checkService(config, ask, undefined, loaded.files[0])),
-  ];
+  };
+  const checks: Record<string, DoctorCheck> = {
+    running: () => checkRunning(gateways.filter(({ pid }) => !others.includes(pid))),
+    ports: () => checkPorts(config, pids, others),
+    files: () => files,
+    disk: () => (config.persistence.url === '' ? checkDisk(config, cwd) : []),
+    limits: () => checkLimits(config),
+    memory: () => checkMemory(config),
+    clock: () => checkClock(),
+    certificates: () => checkCertificates(loaded, cwd),
+    interfaces: () => checkInterfaces(config),
+    service: () => checkService(config, ask, undefined, loaded.files[0]),
+  };
+  const added = FEATURES.flatMap(({ name, doctor: one }) => (one ? { name, after: one.after, value: one.check } : []));
+  const examine = async (): Promise<Finding[]> => {
+    const found = [...access.list, ...configuration.list];
+    for (const [, check] of placed(checks, added)) found.push(...(await check(examination)));
+    return found;
+  };
   // The probes open certificates and password files from the working directory of the process.
   const own = process.cwd();
   if (cwd !== place.cwd) process.chdir(cwd);

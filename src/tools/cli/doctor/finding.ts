@@ -1,5 +1,7 @@
 // A `tidegate doctor` finding: its severity, text and advice. Made by the checks in this folder, printed by doctor.ts.
 // Types and small helpers only.
+import type { Loaded } from '../../../gateway/config/config.ts';
+import type { LocalGateway } from '../ctl/local.ts';
 
 export type FindingState = 'ok' | 'warn' | 'fail' | 'skip';
 
@@ -50,3 +52,21 @@ export function sizeWords(bytes: number): string {
   }
   return `${value >= 100 || unit === 0 ? value.toFixed(0) : value.toFixed(1)} ${UNITS[unit]}`;
 }
+
+/** What a check may look at. */
+export interface Examination {
+  readonly loaded: Loaded;
+  /** The working directory of the service. */
+  readonly cwd: string;
+  /** Whether the file of this key is closed to the service, which has been reported already. */
+  readonly isDenied: (key: string) => boolean;
+  /** false: do not connect to peers. */
+  readonly dials: boolean;
+  /** The gateways that run on this machine, and the process ids of those that run other files. */
+  readonly gateways: readonly LocalGateway[];
+  readonly others: readonly number[];
+  /** Shows a note at once, while the findings come at the end. */
+  readonly announce: (text: string) => void;
+}
+
+export type DoctorCheck = (examination: Examination) => Promise<readonly Finding[]> | readonly Finding[];

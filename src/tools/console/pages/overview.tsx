@@ -1,6 +1,7 @@
 // Overview page: current and recent traffic, gateway health, bridges and recent events.
 
 import { useState } from 'preact/hooks';
+import { AlarmLines } from '../../../features/rules/console/alarms.tsx';
 import type { RuleStatusJson } from '../../../features/rules/routes.ts';
 import type { StoreJson } from '../../admin/api/inspect.ts';
 import type { NodeJson } from '../../admin/api/status.ts';
@@ -17,7 +18,6 @@ import { BYTE_STEPS, Chart, type ChartLine } from '../ui/chart.tsx';
 import { Degraded } from '../ui/degraded.tsx';
 import { Histogram } from '../ui/histogram.tsx';
 import { Badge, Choice, Empty, Failed, Gap, Panel } from '../ui/parts.tsx';
-import { AlarmLines } from './rules/alarms.tsx';
 import { Certificates } from './security/certificates.tsx';
 
 interface TileProps {

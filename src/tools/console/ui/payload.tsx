@@ -1,15 +1,14 @@
 // A message payload, in the best-fitting or user-selected format.
+
+import { CONSOLES } from 'feature-consoles';
 import { useEffect, useState } from 'preact/hooks';
 import { wholeCharacters } from '../../../core/base/text/cut.ts';
 import type { Packing } from '../lib/binary.ts';
 import { asText, fromBase64, hexDump, prettyJson, VIEW_CHARACTERS } from '../lib/bytes.ts';
+import type { Received } from '../lib/feature-console.ts';
 import { short, bytes as sizeText } from '../lib/format.ts';
 import { t } from '../lib/words.ts';
 import { Choice, Scroll } from './parts.tsx';
-import { type Received, SparkplugMessage } from './sparkplug.tsx';
-
-/** Also below a mount point, the prefix of a bridge or $sparkplug/certificates. */
-const SPARKPLUG_TOPIC = /(?:^|\/)spBv1\.0\/[^/]+\/[ND](?:BIRTH|DATA|DEATH|CMD)\//;
 
 const PACKINGS = [
   ['cbor', 'CBOR'],
@@ -17,14 +16,14 @@ const PACKINGS = [
 ] as const;
 
 type Unpack = (bytes: Uint8Array, packing: Packing) => string | null;
-type View = 'text' | 'json' | 'hex' | 'base64' | 'sparkplug' | Packing;
+type View = 'text' | 'json' | 'hex' | 'base64' | 'format' | Packing;
 
 /** The MQTT 5 properties of a message, as rows of Facts. */
 export function propertyRows(properties: Readonly<Record<string, unknown>>): (readonly [string, string])[] {
   return Object.entries(properties).map(([name, value]) => [name, short(value, 2000)]);
 }
 
-/** Shows bytes as text, JSON, hex, base64, CBOR, MessagePack or Sparkplug B; defaults to the best fit. */
+/** Shows bytes as text, JSON, hex, base64, CBOR, MessagePack or a feature's format; defaults to the best fit. */
 export function Payload({ base64, topic, time, total }: Received & { readonly total?: number }) {
   const raw = fromBase64(base64);
   const isCut = (total ?? 0) > raw.length;
@@ -32,8 +31,8 @@ export function Payload({ base64, topic, time, total }: Received & { readonly to
   const json = text === null ? null : prettyJson(text);
   const [chosen, setChosen] = useState<View | null>(null);
   const best: View = text === null ? 'hex' : json !== null && /^\s*[[{]/.test(text) ? 'json' : 'text';
-  const sparkplug = SPARKPLUG_TOPIC.test(topic);
-  const view = chosen ?? (sparkplug && !isCut ? 'sparkplug' : best);
+  const format = CONSOLES.find((one) => one.format?.topics.test(topic))?.format;
+  const view = chosen ?? (format && !isCut ? 'format' : best);
   const packing = view === 'cbor' || view === 'msgpack' ? view : null;
   // The decoders are loaded on demand.
   const [unpack, setUnpack] = useState<Unpack | null>(null);
@@ -46,7 +45,7 @@ export function Payload({ base64, topic, time, total }: Received & { readonly to
     json: () => json ?? t('Not valid JSON.'),
     hex: () => hexDump(raw),
     base64: () => base64,
-    sparkplug: () => '',
+    format: () => '',
   };
   const shown =
     packing === null
@@ -62,18 +61,18 @@ export function Payload({ base64, topic, time, total }: Received & { readonly to
           value={view}
           onValue={setChosen}
           options={[
-            ...(sparkplug ? [['sparkplug', 'Sparkplug B'] as const] : []),
+            ...(format ? [['format', format.title] as const] : []),
             ['text', t('Text')],
             ['json', 'JSON'],
             ['hex', 'Hex'],
             ['base64', 'Base64'],
-            ...(sparkplug ? [] : PACKINGS),
+            ...(format ? [] : PACKINGS),
           ]}
         />
         <span class="muted">{sizeText(total ?? raw.length)}</span>
       </div>
-      {view === 'sparkplug' ? (
-        <SparkplugMessage base64={base64} topic={topic} time={time} />
+      {format && view === 'format' ? (
+        <format.view base64={base64} topic={topic} time={time} />
       ) : (
         <Scroll look="payload-box" label={t('Payload')}>
           <pre>{raw.length === 0 ? t('(empty)') : short(shown, VIEW_CHARACTERS)}</pre>

@@ -1,11 +1,13 @@
 // The app shell: header with switches, navigation and the current page, or the login page.
 
-import type { ComponentType } from 'preact';
+import { CONSOLES } from 'feature-consoles';
 import { useEffect, useRef, useState } from 'preact/hooks';
+import { placed } from '../../../core/base/placed.ts';
 import type { MeJson } from '../../admin/api/session.ts';
-import { call, FIRST_USER, left, logout, me, reachable, textOf } from '../lib/api.ts';
+import { FIRST_USER, left, logout, me, reachable, textOf } from '../lib/api.ts';
+import type { PageRow } from '../lib/feature-console.ts';
 import { duration } from '../lib/format.ts';
-import { heardAt, Live, link, useData, useLoaded } from '../lib/live.ts';
+import { heardAt, Live, link, useLoaded } from '../lib/live.ts';
 import { useNodeWatch } from '../lib/node.ts';
 import { hrefOf, place } from '../lib/route.ts';
 import { useStore } from '../lib/store.ts';
@@ -20,14 +22,8 @@ import { LogPage } from '../pages/log.tsx';
 import { LoginAgain, LoginPage } from '../pages/login.tsx';
 import { MessagesPage } from '../pages/messages.tsx';
 import { OverviewPage } from '../pages/overview.tsx';
-import { ProxyPage } from '../pages/proxy.tsx';
 import { QueuesPage } from '../pages/queues.tsx';
-import { RecordingPage } from '../pages/recording.tsx';
-import { RulesPage } from '../pages/rules/rules.tsx';
-import { MqttUsersPage } from '../pages/security/mqtt-users.tsx';
 import { SecurityPage } from '../pages/security/security.tsx';
-import { SitesPage } from '../pages/sites.tsx';
-import { SparkplugPage } from '../pages/sparkplug.tsx';
 import { TopicsPage } from '../pages/topics/topics.tsx';
 import { SecondThought } from './changes.tsx';
 import { Icon, Mark } from './icons.tsx';
@@ -36,34 +32,33 @@ import { Switches } from './switches.tsx';
 import { Notices, tell } from './toast.tsx';
 import { TrialBanner } from './unsettled.tsx';
 
-interface PageRow {
-  readonly id: string;
-  readonly title: string;
-  readonly page: ComponentType;
-}
+const OWN_PAGES: Readonly<Record<string, PageRow>> = {
+  overview: { title: () => t('Overview'), page: OverviewPage },
+  bridges: { title: () => t('Bridges'), page: BridgesPage },
+  clients: { title: () => t('Clients'), page: ClientsPage },
+  topics: { title: () => t('Topics'), page: TopicsPage },
+  messages: { title: () => t('Messages'), page: MessagesPage },
+  queues: { title: () => t('Queues'), page: QueuesPage },
+  drops: { title: () => t('Drops'), page: DropsPage },
+  follow: { title: () => t('Follow'), page: FollowPage },
+  events: { title: () => t('Events'), page: EventsPage },
+  security: { title: () => t('Security'), page: SecurityPage, forAdmins: true },
+  configuration: { title: () => t('Configuration'), page: ConfigurationPage },
+  log: { title: () => t('Log'), page: LogPage, forAdmins: true },
+};
 
-function pagesOf(user: MeJson, proxy: boolean, sparkplug: boolean, sites: boolean): readonly PageRow[] {
-  const admin = user.role === 'admin';
-  return [
-    { id: 'overview', title: t('Overview'), page: OverviewPage },
-    ...(sites ? [{ id: 'sites', title: t('Sites'), page: SitesPage }] : []),
-    { id: 'bridges', title: t('Bridges'), page: BridgesPage },
-    { id: 'rules', title: t('Rules'), page: RulesPage },
-    { id: 'clients', title: t('Clients'), page: ClientsPage },
-    { id: 'topics', title: t('Topics'), page: TopicsPage },
-    { id: 'messages', title: t('Messages'), page: MessagesPage },
-    { id: 'queues', title: t('Queues'), page: QueuesPage },
-    { id: 'drops', title: t('Drops'), page: DropsPage },
-    { id: 'follow', title: t('Follow'), page: FollowPage },
-    ...(sparkplug ? [{ id: 'sparkplug', title: 'Sparkplug', page: SparkplugPage }] : []),
-    { id: 'recording', title: t('Recording'), page: RecordingPage },
-    { id: 'events', title: t('Events'), page: EventsPage },
-    ...(proxy ? [{ id: 'proxy', title: t('Proxy'), page: ProxyPage }] : []),
-    ...(admin ? [{ id: 'users', title: t('MQTT users'), page: MqttUsersPage }] : []),
-    ...(admin ? [{ id: 'security', title: t('Security'), page: SecurityPage }] : []),
-    { id: 'configuration', title: t('Configuration'), page: ConfigurationPage },
-    ...(admin ? [{ id: 'log', title: t('Log'), page: LogPage }] : []),
-  ];
+const PAGES = placed(
+  OWN_PAGES,
+  CONSOLES.map((one) => ({ ...one, value: one })),
+);
+
+/** The pages that this user has at this gateway. */
+function usePages({ role }: MeJson) {
+  return PAGES.flatMap(([id, { title, page, forAdmins, isUsed }]) => {
+    // PAGES is constant, so the hooks keep their order.
+    const isShown = isUsed === undefined || useLoaded(isUsed, id).value === true;
+    return isShown && (role === 'admin' || !forAdmins) ? { id, title: title(), page } : [];
+  });
 }
 
 function LinkState() {
@@ -127,16 +122,7 @@ function Header({ user }: { readonly user: MeJson }) {
 function Console({ user, active }: { readonly user: MeJson; readonly active: boolean }) {
   const at = useStore(place);
   const main = useRef<HTMLElement>(null);
-  const pools = useData('GET /proxy/upstreams', {});
-  const proxies = useData('GET /proxy/routes', {});
-  const sparkplug = useData('GET /sparkplug', {});
-  const sites = useLoaded(() => call('GET /sites', { limit: 1 }), '');
-  const pages = pagesOf(
-    user,
-    Boolean(pools.value?.length || proxies.value?.length),
-    sparkplug.value?.enabled === true,
-    sites.value?.enabled === true,
-  );
+  const pages = usePages(user);
   useNodeWatch(active);
   const current = pages.find(({ id }) => id === at.page) ?? pages[0];
   useEffect(() => {

@@ -15,6 +15,7 @@ import { Site } from '../../../gateway/site.ts';
 import { freePort } from '../../../harness/port.ts';
 import { needs } from '../../../harness/system.ts';
 
+const ROUTES = await allRoutes();
 const NOBODY = 65534;
 const NOT_ROOT = process.getuid?.() === 0 && process.platform === 'linux' ? '' : ': needs root on Linux';
 const conf = (http = ''): string => `listeners.tcp.bind = "127.0.0.1:0", http_server { port = 0, ${http} }
@@ -101,7 +102,7 @@ const NAMES: Readonly<Record<string, readonly string[]>> = {
 
 function everyRequest(): Asked[] {
   const body = { topic: 'a/1', payload: '1', data: { bridge_switch: false }, values: { 'mqtt.max_qos': 0 } };
-  return allRoutes().flatMap(({ method, path }) =>
+  return ROUTES.flatMap(({ method, path }) =>
     (NAMES[/(\w+)\/\{/.exec(path)?.[1] ?? ''] ?? ['a/1']).map((name) => ({
       method,
       path: path.replace(/\{\w+\}/, encodeURIComponent(name)).replaceAll(/\{\w+\}/g, 'a%2F1'),

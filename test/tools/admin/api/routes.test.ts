@@ -7,6 +7,8 @@ import { CODES } from '../../../../src/tools/admin/http/answer.ts';
 import { ask } from '../request.ts';
 import { ConsoleStage, NO_RULES } from '../stand-ins.ts';
 
+const ROUTES = await allRoutes();
+
 let stage: ConsoleStage;
 beforeEach(async () => {
   stage = await new ConsoleStage({ rules: NO_RULES }).start();
@@ -16,9 +18,7 @@ afterEach(() => stage.stop());
 const REFERENCE = readFileSync(path.join(import.meta.dirname, '../../../../docs/reference/rest.md'), 'utf8');
 
 function served(): string[] {
-  return allRoutes()
-    .map(({ method, path }) => `${method} ${path}`)
-    .sort();
+  return ROUTES.map(({ method, path }) => `${method} ${path}`).sort();
 }
 
 test('the description has every route and no other', async () => {
@@ -51,7 +51,7 @@ test('the reference lists every route and no other', () => {
 });
 
 test('the reference names the role of every route', () => {
-  for (const { method, path: where, role } of allRoutes()) {
+  for (const { method, path: where, role } of ROUTES) {
     const section = REFERENCE.split('\n### ').find((text) => text.startsWith(`${method} ${where}\n`)) ?? '';
     expect(/^- Role: (\w+)/m.exec(section)?.[1], `${method} ${where}`).toBe(role === 'public' ? 'none' : role);
   }
@@ -64,7 +64,7 @@ test('the reference lists every code with its status', () => {
 });
 
 test('every route that is not public refuses a caller without credentials', async () => {
-  for (const { method, path: where, role } of allRoutes()) {
+  for (const { method, path: where, role } of ROUTES) {
     if (role === 'public') continue;
     const reply = await ask(stage.server.port, method, where.replaceAll(/\{[^}]+\}/g, 'x'), { user: null });
     expect([where, reply.status]).toEqual([where, 401]);
@@ -72,7 +72,7 @@ test('every route that is not public refuses a caller without credentials', asyn
 });
 
 test('every route answers an odd body or query without an internal error', async () => {
-  for (const { method, path: where } of allRoutes()) {
+  for (const { method, path: where } of ROUTES) {
     // Streams do not end.
     if (where.endsWith('/events') || where.endsWith('/follow')) continue;
     const at = where.replaceAll(/\{[^}]+\}/g, '%F0%9F%92%A9');

@@ -1,6 +1,7 @@
 // Configuration keys through REST (list, validate, set); access overview; draining; client sorting; bridge events.
 import { afterEach, describe, expect, test } from 'vitest';
-import type { ConfigControl, ConsoleOptions, ProxyControl } from '../../../../src/tools/admin/admin.ts';
+import type { ProxyControl } from '../../../../src/features/proxy/routes/routes.ts';
+import type { ConfigControl, ConsoleOptions } from '../../../../src/tools/admin/admin.ts';
 import { FakeClock } from '../../../harness/clock.ts';
 import { Conditions } from '../../../harness/wait.ts';
 import { ask, basic } from '../request.ts';
@@ -122,7 +123,7 @@ describe('draining', () => {
   };
 
   test('names the server of a pool', async () => {
-    const port = await started({ proxy });
+    const port = await started({ offers: { proxy } });
     const body = { server: 'known:1', drain: true };
     expect((await ask(port, 'POST', AT, { user: OPERATOR, body })).json).toEqual({ code: 0 });
     expect(drained).toEqual([['pool', 'known:1', true]]);

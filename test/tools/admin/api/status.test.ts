@@ -8,7 +8,7 @@ let stage: ConsoleStage;
 beforeEach(async () => {
   const upstreams = [{ name: 'pool', servers: [] }];
   stage = await new ConsoleStage({
-    proxy: { upstreams: () => upstreams },
+    offers: { proxy: { upstreams: () => upstreams } },
     store: () => ({ enable: true, bytes: 5 }),
   }).start();
 });

@@ -28,7 +28,7 @@ const own = () => path.join(folder, `${process.pid}.sock`);
 async function ctl(...words: string[]): Promise<string> {
   const program = new Command('tidegate').exitOverride().enablePositionalOptions();
   const io = fakeIo();
-  registerCtl(program, { io, exit: () => {} }, env(), false);
+  await registerCtl(program, { io, exit: () => {} }, env(), false);
   await program.parseAsync(['ctl', ...words], { from: 'user' });
   return io.stdout.text();
 }

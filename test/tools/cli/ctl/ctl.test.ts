@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { Command } from 'commander';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import type { ProxyControl } from '../../../../src/tools/admin/admin.ts';
+import type { ProxyControl } from '../../../../src/features/proxy/routes/routes.ts';
 import { registerCtl } from '../../../../src/tools/cli/ctl/ctl.ts';
 import type { Env } from '../../../../src/tools/cli/ctl/local.ts';
 import {
@@ -39,7 +39,7 @@ async function run(words: readonly string[], env: Env, io: FakeIo = fakeIo(), tt
   const exit = (value: number): void => {
     code = value;
   };
-  registerCtl(program, { io, exit }, env, tty);
+  await registerCtl(program, { io, exit }, env, tty);
   await program.parseAsync(['ctl', ...words], { from: 'user' });
   return { out: io.stdout.text(), code };
 }
@@ -231,7 +231,7 @@ describe('upstreams', () => {
   beforeEach(async () => {
     drained.length = 0;
     await stage.stop();
-    stage = await new ConsoleStage({ proxy }).start();
+    stage = await new ConsoleStage({ offers: { proxy } }).start();
   });
 
   test('are a table with a row for each server of every pool', async () => {

@@ -38,7 +38,7 @@ async function events(...words: string[]): Promise<string> {
   const program = new Command('tidegate').exitOverride().enablePositionalOptions();
   const url = `http://127.0.0.1:${stage.server.port}`;
   const env = { TIDEGATE_URL: url, TIDEGATE_USER: ADMIN.username, TIDEGATE_PASSWORD: ADMIN.password };
-  registerCtl(program, { io, exit: () => {} }, env, false);
+  await registerCtl(program, { io, exit: () => {} }, env, false);
   await program.parseAsync(['ctl', 'events', ...words], { from: 'user' });
   return io.stdout.text();
 }

@@ -43,7 +43,7 @@ async function ctlOf({ messages }: TestGateway, words: readonly string[]): Promi
   const io = fakeIo();
   const program = new Command('tidegate').exitOverride().enablePositionalOptions();
   program.configureOutput({ writeErr: () => {}, writeOut: () => {} });
-  registerCtl(program, { io, exit: () => {} }, { TIDEGATE_URL: url }, false);
+  await registerCtl(program, { io, exit: () => {} }, { TIDEGATE_URL: url }, false);
   await program.parseAsync(['ctl', ...words], { from: 'user' });
   return io.stderr.text() + io.stdout.text();
 }

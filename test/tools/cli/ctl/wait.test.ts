@@ -23,7 +23,7 @@ function given(more = '') {
   });
   const ctl = async (words: string, config: string | null = file): Promise<string> => {
     const [program, io] = [new Command('tidegate').exitOverride().enablePositionalOptions(), fakeIo()];
-    registerCtl(program, { io, exit: () => {} }, { TIDEGATE_RUN: run }, false);
+    await registerCtl(program, { io, exit: () => {} }, { TIDEGATE_RUN: run }, false);
     await program.parseAsync(['ctl', ...(config === null ? [] : ['-c', config]), ...words.split(' ')], {
       from: 'user',
     });

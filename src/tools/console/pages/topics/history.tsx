@@ -1,6 +1,7 @@
 // A topic's recorded messages, and a chart of one numeric field. Part of detail.tsx; renders nothing if the topic
 // has no recording.
 import { useState } from 'preact/hooks';
+import { Messages, Series } from '../../../../features/recording/console/page.tsx';
 import type { RecordedMessageJson } from '../../../../features/recording/routes/recordings.ts';
 import { call } from '../../lib/api.ts';
 import { literalOptions } from '../../lib/form.ts';
@@ -8,7 +9,6 @@ import { leavesOf } from '../../lib/json-leaves.ts';
 import { useLoaded } from '../../lib/live.ts';
 import { t } from '../../lib/words.ts';
 import { Choice, SelectField } from '../../ui/parts.tsx';
-import { Messages, Series } from '../recording.tsx';
 
 const SINCE = ['1h', '24h', '7d'] as const;
 type Since = (typeof SINCE)[number];

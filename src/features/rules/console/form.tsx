@@ -1,15 +1,21 @@
 // The form for a rule: source, expressions, destination, and a test of the draft. Errors from the gateway are shown at
 // their field.
 import { useState } from 'preact/hooks';
-import type { RULE } from '../../../../features/rules/keys/schema.ts';
-import type { ApiProblem } from '../../../admin/admin.ts';
-import { ApiError } from '../../../admin/client.ts';
-import { type BlockSchema, type Draft, fieldText, type KeysOf, problemsAt, problemsBeside } from '../../lib/block.ts';
-import { type ChangeReport, change } from '../../lib/change.ts';
-import { kept } from '../../lib/keep.ts';
-import { useData } from '../../lib/live.ts';
-import type { ConfigTree, RuleRow } from '../../lib/types.ts';
-import { t } from '../../lib/words.ts';
+import type { ApiProblem } from '../../../tools/admin/admin.ts';
+import { ApiError } from '../../../tools/admin/client.ts';
+import {
+  type BlockSchema,
+  type Draft,
+  fieldText,
+  type KeysOf,
+  problemsAt,
+  problemsBeside,
+} from '../../../tools/console/lib/block.ts';
+import { type ChangeReport, change } from '../../../tools/console/lib/change.ts';
+import { kept } from '../../../tools/console/lib/keep.ts';
+import { useData } from '../../../tools/console/lib/live.ts';
+import type { ConfigTree, RuleRow } from '../../../tools/console/lib/types.ts';
+import { t } from '../../../tools/console/lib/words.ts';
 import {
   effective,
   type FormBlock,
@@ -19,9 +25,10 @@ import {
   KeyFields,
   NameField,
   QOS_WORDS,
-} from '../../ui/block.tsx';
-import { type Closing, FormDialog, TestToggle } from '../../ui/form.tsx';
-import { Alert, Button, IconButton, TextField } from '../../ui/parts.tsx';
+} from '../../../tools/console/ui/block.tsx';
+import { type Closing, FormDialog, TestToggle } from '../../../tools/console/ui/form.tsx';
+import { Alert, Button, IconButton, TextField } from '../../../tools/console/ui/parts.tsx';
+import type { RULE } from '../keys/schema.ts';
 import { RuleTrial } from './trial.tsx';
 
 /** The placeholders of `to`, by what the rule sends. */

@@ -1,19 +1,19 @@
 // Dry run of a rule on a sample or on a few seconds of live messages. The gateway evaluates it with the production code
 // (POST /rules/test); nothing is published.
 
-import type { Qos } from '../../../../core/mqtt/packet.ts';
-import type { ItemOutcomeJson, LiveOutcomeJson, RuleOutcomeJson } from '../../../../features/rules/routes.ts';
-import { call } from '../../lib/api.ts';
-import { fromBase64, fromHex, toBase64 } from '../../lib/bytes.ts';
-import { useSettled } from '../../lib/delayed.ts';
-import { useAction, useForm } from '../../lib/form.ts';
-import { count, duration, short } from '../../lib/format.ts';
-import { useLoaded } from '../../lib/live.ts';
-import { sampleTopic } from '../../lib/topic-filter.ts';
-import { answerText, t } from '../../lib/words.ts';
-import { QosField, SampleFormat } from '../../ui/form.tsx';
-import { Aside, Badge, Button, Failed, TextField } from '../../ui/parts.tsx';
-import { Table, type TableColumn } from '../../ui/table.tsx';
+import type { Qos } from '../../../core/mqtt/packet.ts';
+import { call } from '../../../tools/console/lib/api.ts';
+import { fromBase64, fromHex, toBase64 } from '../../../tools/console/lib/bytes.ts';
+import { useSettled } from '../../../tools/console/lib/delayed.ts';
+import { useAction, useForm } from '../../../tools/console/lib/form.ts';
+import { count, duration, short } from '../../../tools/console/lib/format.ts';
+import { useLoaded } from '../../../tools/console/lib/live.ts';
+import { sampleTopic } from '../../../tools/console/lib/topic-filter.ts';
+import { answerText, t } from '../../../tools/console/lib/words.ts';
+import { QosField, SampleFormat } from '../../../tools/console/ui/form.tsx';
+import { Aside, Badge, Button, Failed, TextField } from '../../../tools/console/ui/parts.tsx';
+import { Table, type TableColumn } from '../../../tools/console/ui/table.tsx';
+import type { ItemOutcomeJson, LiveOutcomeJson, RuleOutcomeJson } from '../routes.ts';
 
 const LIVE = { seconds: 5, count: 20 };
 const SHOWN_ITEMS = 20;

@@ -1,15 +1,16 @@
 // Proxy page: pools with server health, routes, and draining servers.
 
-import type { ProxyStepJson } from '../../../features/proxy/routes/proxy-routes.ts';
-import type { UpstreamJson, UpstreamServerJson } from '../../../features/proxy/routes/routes.ts';
-import { call, can } from '../lib/api.ts';
-import { count } from '../lib/format.ts';
-import { useData } from '../lib/live.ts';
-import { answerText, t } from '../lib/words.ts';
-import { Badge, Button, Empty, Failed, Panel } from '../ui/parts.tsx';
-import { Table, type TableColumn } from '../ui/table.tsx';
-import { attempt } from '../ui/toast.tsx';
-import { Unsettled } from '../ui/unsettled.tsx';
+import { call, can } from '../../../tools/console/lib/api.ts';
+import type { FeatureConsole } from '../../../tools/console/lib/feature-console.ts';
+import { count } from '../../../tools/console/lib/format.ts';
+import { useData } from '../../../tools/console/lib/live.ts';
+import { answerText, t } from '../../../tools/console/lib/words.ts';
+import { Badge, Button, Empty, Failed, Panel } from '../../../tools/console/ui/parts.tsx';
+import { Table, type TableColumn } from '../../../tools/console/ui/table.tsx';
+import { attempt } from '../../../tools/console/ui/toast.tsx';
+import { Unsettled } from '../../../tools/console/ui/unsettled.tsx';
+import type { ProxyStepJson } from '../routes/proxy-routes.ts';
+import type { UpstreamJson, UpstreamServerJson } from '../routes/routes.ts';
 
 const EVERY_MS = 2000;
 
@@ -139,7 +140,7 @@ function Pool({ pool, onChanged }: { readonly pool: UpstreamJson; readonly onCha
   );
 }
 
-export function ProxyPage() {
+function ProxyPage() {
   const pools = useData('GET /proxy/upstreams', {}, EVERY_MS);
   return (
     <>
@@ -152,3 +153,12 @@ export function ProxyPage() {
     </>
   );
 }
+
+export const CONSOLE: FeatureConsole = {
+  name: 'proxy',
+  after: 'events',
+  title: () => t('Proxy'),
+  page: ProxyPage,
+  isUsed: async () =>
+    (await Promise.all([call('GET /proxy/upstreams'), call('GET /proxy/routes')])).some(({ data }) => data.length > 0),
+};

@@ -1,20 +1,21 @@
 // Rules page: each rule's source, condition, output, destination and counters. Add, edit, switch, remove, and test on a
 // sample or on live messages.
 import { useState } from 'preact/hooks';
-import { formatDuration } from '../../../../core/base/text/units.ts';
-import { call, can } from '../../lib/api.ts';
-import { BlockSchema, fieldText } from '../../lib/block.ts';
-import { type ChangeReport, change } from '../../lib/change.ts';
-import { count, date } from '../../lib/format.ts';
-import { kept, useKeeping } from '../../lib/keep.ts';
-import { useData } from '../../lib/live.ts';
-import type { RuleRow } from '../../lib/types.ts';
-import { answerText, t } from '../../lib/words.ts';
-import { tellChange } from '../../ui/changes.tsx';
-import { ConfirmRemove, TestToggle } from '../../ui/form.tsx';
-import { KeepCheck } from '../../ui/keep-check.tsx';
-import { Badge, Button, Empty, Facts, Failed, IconButton, Panel, Switch } from '../../ui/parts.tsx';
-import { Unsettled } from '../../ui/unsettled.tsx';
+import { formatDuration } from '../../../core/base/text/units.ts';
+import { call, can } from '../../../tools/console/lib/api.ts';
+import { BlockSchema, fieldText } from '../../../tools/console/lib/block.ts';
+import { type ChangeReport, change } from '../../../tools/console/lib/change.ts';
+import type { FeatureConsole } from '../../../tools/console/lib/feature-console.ts';
+import { count, date } from '../../../tools/console/lib/format.ts';
+import { kept, useKeeping } from '../../../tools/console/lib/keep.ts';
+import { useData } from '../../../tools/console/lib/live.ts';
+import type { RuleRow } from '../../../tools/console/lib/types.ts';
+import { answerText, t } from '../../../tools/console/lib/words.ts';
+import { tellChange } from '../../../tools/console/ui/changes.tsx';
+import { ConfirmRemove, TestToggle } from '../../../tools/console/ui/form.tsx';
+import { KeepCheck } from '../../../tools/console/ui/keep-check.tsx';
+import { Badge, Button, Empty, Facts, Failed, IconButton, Panel, Switch } from '../../../tools/console/ui/parts.tsx';
+import { Unsettled } from '../../../tools/console/ui/unsettled.tsx';
 import { Alarms, SilentTopics } from './alarms.tsx';
 import { RuleDialog } from './form.tsx';
 import { RuleTrial } from './trial.tsx';
@@ -200,7 +201,7 @@ function RuleCard({
   );
 }
 
-export function RulesPage() {
+function RulesPage() {
   const list = useData('GET /rules', {}, EVERY_MS);
   const keys = useData('GET /config/keys', {});
   const schema = keys.value && new BlockSchema(keys.value, 'rules.*.');
@@ -252,3 +253,10 @@ export function RulesPage() {
     </>
   );
 }
+
+export const CONSOLE: FeatureConsole = {
+  name: 'rules',
+  after: 'bridges',
+  title: () => t('Rules'),
+  page: RulesPage,
+};

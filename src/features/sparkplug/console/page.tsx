@@ -1,17 +1,18 @@
 // Sparkplug: edge nodes and devices with their state, the metrics of the chosen one by name, host applications.
 import { useState } from 'preact/hooks';
-import type { NodeRow } from '../../../features/sparkplug/sparkplug.ts';
-import type { PageJson } from '../../admin/api/paging.ts';
-import { call, can } from '../lib/api.ts';
-import { count, date } from '../lib/format.ts';
-import { useData, useLoaded } from '../lib/live.ts';
-import { hrefOf, place } from '../lib/route.ts';
-import { useStore } from '../lib/store.ts';
-import { t } from '../lib/words.ts';
-import { Badge, Button, Empty, Failed, Panel, SearchBox } from '../ui/parts.tsx';
-import { MetricTable } from '../ui/sparkplug.tsx';
-import { Table, type TableColumn } from '../ui/table.tsx';
-import { attempt } from '../ui/toast.tsx';
+import type { PageJson } from '../../../tools/admin/api/paging.ts';
+import { call, can } from '../../../tools/console/lib/api.ts';
+import type { FeatureConsole } from '../../../tools/console/lib/feature-console.ts';
+import { count, date } from '../../../tools/console/lib/format.ts';
+import { useData, useLoaded } from '../../../tools/console/lib/live.ts';
+import { hrefOf, place } from '../../../tools/console/lib/route.ts';
+import { useStore } from '../../../tools/console/lib/store.ts';
+import { t } from '../../../tools/console/lib/words.ts';
+import { Badge, Button, Empty, Failed, Panel, SearchBox } from '../../../tools/console/ui/parts.tsx';
+import { Table, type TableColumn } from '../../../tools/console/ui/table.tsx';
+import { attempt } from '../../../tools/console/ui/toast.tsx';
+import type { NodeRow } from '../sparkplug.ts';
+import { MetricTable, SparkplugMessage } from './metrics.tsx';
 
 const EVERY_MS = 2000;
 const ROWS = 200;
@@ -108,7 +109,7 @@ function Hosts() {
   );
 }
 
-export function SparkplugPage() {
+function SparkplugPage() {
   const { rest } = useStore(place);
   const { rows, box, notes } = useListing((query) => call('GET /sparkplug/nodes', query), t('Group, node or device'));
   const chosen = rest === '' && rows.length > 0 ? nameOf(rows[0]) : rest;
@@ -130,3 +131,17 @@ export function SparkplugPage() {
     </>
   );
 }
+
+export const CONSOLE: FeatureConsole = {
+  name: 'sparkplug',
+  after: 'follow',
+  title: () => 'Sparkplug',
+  page: SparkplugPage,
+  isUsed: async () => (await call('GET /sparkplug')).data.enabled,
+  format: {
+    title: 'Sparkplug B',
+    // Also below a mount point, the prefix of a bridge or $sparkplug/certificates.
+    topics: /(?:^|\/)spBv1\.0\/[^/]+\/[ND](?:BIRTH|DATA|DEATH|CMD)\//,
+    view: SparkplugMessage,
+  },
+};

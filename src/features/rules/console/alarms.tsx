@@ -1,16 +1,16 @@
 // The topics that a rule reports: the silent ones of `silent_for`, and the alarms of `for`. An operator can forget one,
 // as after a sensor was removed.
 import { useState } from 'preact/hooks';
-import type { AlarmJson, SilentTopicJson } from '../../../../features/rules/routes.ts';
-import { call, can } from '../../lib/api.ts';
-import { useSettled } from '../../lib/delayed.ts';
-import { count, date } from '../../lib/format.ts';
-import { useLoaded, useReply } from '../../lib/live.ts';
-import { hrefOf } from '../../lib/route.ts';
-import { t } from '../../lib/words.ts';
-import { Badge, Failed, IconButton, TextField } from '../../ui/parts.tsx';
-import { Table, type TableColumn } from '../../ui/table.tsx';
-import { attempt } from '../../ui/toast.tsx';
+import { call, can } from '../../../tools/console/lib/api.ts';
+import { useSettled } from '../../../tools/console/lib/delayed.ts';
+import { count, date } from '../../../tools/console/lib/format.ts';
+import { useLoaded, useReply } from '../../../tools/console/lib/live.ts';
+import { hrefOf } from '../../../tools/console/lib/route.ts';
+import { t } from '../../../tools/console/lib/words.ts';
+import { Badge, Failed, IconButton, TextField } from '../../../tools/console/ui/parts.tsx';
+import { Table, type TableColumn } from '../../../tools/console/ui/table.tsx';
+import { attempt } from '../../../tools/console/ui/toast.tsx';
+import type { AlarmJson, SilentTopicJson } from '../routes.ts';
 
 const EVERY_MS = 2000;
 const SHOWN = 20;

@@ -1,6 +1,7 @@
 // MQTT users, groups and roles: conversion to and from name lists in forms. Pure.
-import type { AssignmentJson } from '../../../features/accounts/routes.ts';
-import { readItems } from './lists.ts';
+
+import { readItems } from '../../../tools/console/lib/lists.ts';
+import type { AssignmentJson } from '../routes.ts';
 
 export function namesOf(list: readonly AssignmentJson[] | undefined): string[] {
   return (list ?? []).map((one) => one.rolename ?? one.groupname ?? one.username ?? '');

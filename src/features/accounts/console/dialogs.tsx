@@ -2,16 +2,16 @@
 
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
-import type { AclJson, MqttGroupJson, MqttRoleJson, MqttUserJson } from '../../../../features/accounts/routes.ts';
-import type { ApiProblem } from '../../../admin/admin.ts';
-import type { InputOf } from '../../../admin/client.ts';
-import { namesOf, usesOf } from '../../lib/accounts.ts';
-import { problemsAt, problemsBeside } from '../../lib/block.ts';
-import { type ChangeReport, change } from '../../lib/change.ts';
-import { type Binding, bindForm, useForm } from '../../lib/form.ts';
-import { t } from '../../lib/words.ts';
-import { type Closing, FormDialog, SecretField } from '../../ui/form.tsx';
-import { Alert, Button, Check, IconButton, SelectField, TextField } from '../../ui/parts.tsx';
+import type { ApiProblem } from '../../../tools/admin/admin.ts';
+import type { InputOf } from '../../../tools/admin/client.ts';
+import { problemsAt, problemsBeside } from '../../../tools/console/lib/block.ts';
+import { type ChangeReport, change } from '../../../tools/console/lib/change.ts';
+import { type Binding, bindForm, useForm } from '../../../tools/console/lib/form.ts';
+import { t } from '../../../tools/console/lib/words.ts';
+import { type Closing, FormDialog, SecretField } from '../../../tools/console/ui/form.tsx';
+import { Alert, Button, Check, IconButton, SelectField, TextField } from '../../../tools/console/ui/parts.tsx';
+import type { AclJson, MqttGroupJson, MqttRoleJson, MqttUserJson } from '../routes.ts';
+import { namesOf, usesOf } from './assignments.ts';
 
 interface FrameProps extends Closing {
   readonly title: string;

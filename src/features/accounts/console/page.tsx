@@ -1,24 +1,29 @@
 // MQTT users page: users, groups, roles and default access. Admins only. Requires auth.dynamic_security, and offers
 // to switch that on.
 import { useEffect, useState } from 'preact/hooks';
-import type {
-  AssignmentJson,
-  MqttGroupJson,
-  MqttRoleJson,
-  MqttUserJson,
-} from '../../../../features/accounts/routes.ts';
-import { ApiError } from '../../../admin/client.ts';
-import { namesOf } from '../../lib/accounts.ts';
-import { call } from '../../lib/api.ts';
-import { change } from '../../lib/change.ts';
-import { useData, useLoaded } from '../../lib/live.ts';
-import { t } from '../../lib/words.ts';
-import { SwitchOn, tellChange } from '../../ui/changes.tsx';
-import { type Closing, ConfirmRemove } from '../../ui/form.tsx';
-import { Pager } from '../../ui/pager.tsx';
-import { Badge, Button, Choice, Failed, IconButton, Panel, SearchBox, Switch } from '../../ui/parts.tsx';
-import { Table, type TableColumn } from '../../ui/table.tsx';
-import { aclWords, MqttGroupDialog, MqttRoleDialog, MqttUserDialog, put } from './mqtt-dialogs.tsx';
+import { ApiError } from '../../../tools/admin/client.ts';
+import { call } from '../../../tools/console/lib/api.ts';
+import { change } from '../../../tools/console/lib/change.ts';
+import type { FeatureConsole } from '../../../tools/console/lib/feature-console.ts';
+import { useData, useLoaded } from '../../../tools/console/lib/live.ts';
+import { t } from '../../../tools/console/lib/words.ts';
+import { SwitchOn, tellChange } from '../../../tools/console/ui/changes.tsx';
+import { type Closing, ConfirmRemove } from '../../../tools/console/ui/form.tsx';
+import { Pager } from '../../../tools/console/ui/pager.tsx';
+import {
+  Badge,
+  Button,
+  Choice,
+  Failed,
+  IconButton,
+  Panel,
+  SearchBox,
+  Switch,
+} from '../../../tools/console/ui/parts.tsx';
+import { Table, type TableColumn } from '../../../tools/console/ui/table.tsx';
+import type { AssignmentJson, MqttGroupJson, MqttRoleJson, MqttUserJson } from '../routes.ts';
+import { namesOf } from './assignments.ts';
+import { aclWords, MqttGroupDialog, MqttRoleDialog, MqttUserDialog, put } from './dialogs.tsx';
 
 type Kind = 'users' | 'groups' | 'roles';
 /** Which members it has depends on its kind. */
@@ -125,7 +130,7 @@ function NotConfigured({ onDone }: { readonly onDone: () => void }) {
   );
 }
 
-export function MqttUsersPage() {
+function MqttUsersPage() {
   const [kind, setKind] = useState<Kind>('users');
   const [search, setSearch] = useState('');
   const [page, setPage] = useState(1);
@@ -194,3 +199,11 @@ export function MqttUsersPage() {
     </>
   );
 }
+
+export const CONSOLE: FeatureConsole = {
+  name: 'users',
+  after: 'proxy',
+  title: () => t('MQTT users'),
+  page: MqttUsersPage,
+  forAdmins: true,
+};

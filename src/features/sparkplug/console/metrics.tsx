@@ -1,11 +1,13 @@
 // Sparkplug B metrics as a table, and one message decoded. The gateway decodes it, because only the gateway knows the
 // names that a birth gave its aliases.
-import type { MetricRow } from '../../../features/sparkplug/sparkplug.ts';
-import { date, short } from '../lib/format.ts';
-import { useData } from '../lib/live.ts';
-import { t } from '../lib/words.ts';
-import { Badge, Failed } from './parts.tsx';
-import { Table, type TableColumn } from './table.tsx';
+
+import type { Received } from '../../../tools/console/lib/feature-console.ts';
+import { date, short } from '../../../tools/console/lib/format.ts';
+import { useData } from '../../../tools/console/lib/live.ts';
+import { t } from '../../../tools/console/lib/words.ts';
+import { Badge, Failed } from '../../../tools/console/ui/parts.tsx';
+import { Table, type TableColumn } from '../../../tools/console/ui/table.tsx';
+import type { MetricRow } from '../sparkplug.ts';
 
 const GOOD_QUALITY = 192;
 const VALUE_CHARACTERS = 4000;
@@ -47,13 +49,7 @@ export function MetricTable({ metrics }: { readonly metrics: readonly ShownMetri
   return <Table label={t('Metrics')} look="list" rows={metrics} columns={columns} />;
 }
 
-export interface Received {
-  readonly base64: string;
-  readonly topic: string;
-  /** When it reached the gateway; if absent, aliases are not resolved. */
-  readonly time?: number;
-}
-
+/** Without `time`, aliases are not resolved. */
 export function SparkplugMessage({ base64, topic, time = 0 }: Received) {
   const { value, error } = useData('POST /sparkplug/decode', { body: { payload_base64: base64, topic, time } });
   if (value === null || error !== null) return <Failed error={error} />;

@@ -1,12 +1,13 @@
 // Sites page: the gateways that report to this one, worst first, and the last report of the chosen one.
 import { useState } from 'preact/hooks';
-import type { SiteReport, SiteRow } from '../../../features/sites/report.ts';
-import { call } from '../lib/api.ts';
-import { bytes, count, date, duration, short } from '../lib/format.ts';
-import { useLoaded } from '../lib/live.ts';
-import { answerText, t } from '../lib/words.ts';
-import { Badge, Dialog, Empty, Facts, Failed, Panel, SearchBox } from '../ui/parts.tsx';
-import { Table, type TableColumn } from '../ui/table.tsx';
+import { call } from '../../../tools/console/lib/api.ts';
+import type { FeatureConsole } from '../../../tools/console/lib/feature-console.ts';
+import { bytes, count, date, duration, short } from '../../../tools/console/lib/format.ts';
+import { useLoaded } from '../../../tools/console/lib/live.ts';
+import { answerText, t } from '../../../tools/console/lib/words.ts';
+import { Badge, Dialog, Empty, Facts, Failed, Panel, SearchBox } from '../../../tools/console/ui/parts.tsx';
+import { Table, type TableColumn } from '../../../tools/console/ui/table.tsx';
+import type { SiteReport, SiteRow } from '../report.ts';
 
 const EVERY_MS = 5000;
 const ROWS = 500;
@@ -106,7 +107,7 @@ function ReportDetails({ report }: { readonly report: SiteReport }) {
   );
 }
 
-export function SitesPage() {
+function SitesPage() {
   const [search, setSearch] = useState('');
   const [chosen, choose] = useState('');
   const { value, error } = useLoaded(() => call('GET /sites', { search, limit: ROWS }), search, EVERY_MS);
@@ -154,3 +155,11 @@ export function SitesPage() {
     </>
   );
 }
+
+export const CONSOLE: FeatureConsole = {
+  name: 'sites',
+  after: 'overview',
+  title: () => t('Sites'),
+  page: SitesPage,
+  isUsed: async () => (await call('GET /sites', { limit: 1 })).enabled,
+};

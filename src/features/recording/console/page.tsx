@@ -2,20 +2,31 @@
 // as a file. Publishing them again: replays.tsx.
 import { useEffect, useState } from 'preact/hooks';
 import { DAY_MS } from '../../../core/base/text/units.ts';
-import type { RecordingJson } from '../../../features/recording/routes/recordings.ts';
-import { ApiError } from '../../admin/client.ts';
-import { call, can, urlOf } from '../lib/api.ts';
-import { usePages, useSettled } from '../lib/delayed.ts';
-import { literalOptions } from '../lib/form.ts';
-import { bytes, count, date, duration, rounded, short } from '../lib/format.ts';
-import { listValue } from '../lib/lists.ts';
-import { useData, useLoaded } from '../lib/live.ts';
-import { hrefOf } from '../lib/route.ts';
-import { t } from '../lib/words.ts';
-import { SwitchOn } from '../ui/changes.tsx';
-import { Chart } from '../ui/chart.tsx';
-import { Alert, Button, Choice, Empty, ExportLinks, Facts, Failed, Panel, TextField } from '../ui/parts.tsx';
-import { Payload, propertyRows } from '../ui/payload.tsx';
+import { ApiError } from '../../../tools/admin/client.ts';
+import { call, can, urlOf } from '../../../tools/console/lib/api.ts';
+import { usePages, useSettled } from '../../../tools/console/lib/delayed.ts';
+import type { FeatureConsole } from '../../../tools/console/lib/feature-console.ts';
+import { literalOptions } from '../../../tools/console/lib/form.ts';
+import { bytes, count, date, duration, rounded, short } from '../../../tools/console/lib/format.ts';
+import { listValue } from '../../../tools/console/lib/lists.ts';
+import { useData, useLoaded } from '../../../tools/console/lib/live.ts';
+import { hrefOf } from '../../../tools/console/lib/route.ts';
+import { t } from '../../../tools/console/lib/words.ts';
+import { SwitchOn } from '../../../tools/console/ui/changes.tsx';
+import { Chart } from '../../../tools/console/ui/chart.tsx';
+import {
+  Alert,
+  Button,
+  Choice,
+  Empty,
+  ExportLinks,
+  Facts,
+  Failed,
+  Panel,
+  TextField,
+} from '../../../tools/console/ui/parts.tsx';
+import { Payload, propertyRows } from '../../../tools/console/ui/payload.tsx';
+import type { RecordingJson } from '../routes/recordings.ts';
 import { type RecordingQuery, Replays } from './replays.tsx';
 
 const SINCE = ['10m', '1h', '24h', '7d'] as const;
@@ -154,7 +165,7 @@ function Nothing({ hasFile, onDone }: { readonly hasFile: boolean; readonly onDo
   );
 }
 
-export function RecordingPage() {
+function RecordingPage() {
   const status = useData('GET /recording', {}, STATUS_MS);
   const [topic, setTopic] = useState('#');
   const [since, setSince] = useState<Since>('1h');
@@ -209,3 +220,10 @@ export function RecordingPage() {
     </>
   );
 }
+
+export const CONSOLE: FeatureConsole = {
+  name: 'recording',
+  after: 'sparkplug',
+  title: () => t('Recording'),
+  page: RecordingPage,
+};

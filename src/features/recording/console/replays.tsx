@@ -1,13 +1,13 @@
 // Starts a replay of the recording page's selection and lists running and finished replays.
 
 import { useState } from 'preact/hooks';
-import type { ReplayJson } from '../../../features/recording/routes/replays.ts';
-import { call } from '../lib/api.ts';
-import { useAction } from '../lib/form.ts';
-import { count, date } from '../lib/format.ts';
-import { useData } from '../lib/live.ts';
-import { answerText, t } from '../lib/words.ts';
-import { Badge, Button, Empty, Failed, Panel, SelectField, TextField } from '../ui/parts.tsx';
+import { call } from '../../../tools/console/lib/api.ts';
+import { useAction } from '../../../tools/console/lib/form.ts';
+import { count, date } from '../../../tools/console/lib/format.ts';
+import { useData } from '../../../tools/console/lib/live.ts';
+import { answerText, t } from '../../../tools/console/lib/words.ts';
+import { Badge, Button, Empty, Failed, Panel, SelectField, TextField } from '../../../tools/console/ui/parts.tsx';
+import type { ReplayJson } from '../routes/replays.ts';
 
 const LOOK_MS = 2000;
 const SPEEDS = ['1', '10', '100', '0'] as const;

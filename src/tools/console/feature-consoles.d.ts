@@ -1,0 +1,3 @@
+declare module 'feature-consoles' {
+  export const CONSOLES: readonly import('./lib/feature-console.ts').FeatureConsole[];
+}
