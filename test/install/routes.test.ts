@@ -169,8 +169,9 @@ describe.skipIf(lacking !== '')(`installing${lacking}`, { timeout: PATIENCE_MS }
 
   test('strict TypeScript without skipLibCheck compiles against that archive', async () => {
     const folder = path.join(place.folder, 'archive');
-    const program = `import { createGateway } from 'tidegate';
+    const program = `import { createGateway, type Log } from 'tidegate';
       export * as aedes from 'tidegate/aedes';
+      export const ids: Parameters<Log>[1][] = ['GW-READY', 'PXY-UP'];
       const gateway = createGateway({ hocon: 'listeners.tcp.bind = "127.0.0.1:0"' });
       await gateway.start();
       const port: number = gateway.addresses[0].port;
