@@ -66,6 +66,8 @@ export class FieldTypes {
   private failedTrials = 0;
   /** The fields that the server has listed in this batch; null if it does not say. */
   private listed: FieldList | null | 'unasked' | 'wanted' = 'unasked';
+  /** The new fields of a batch without that list. The server may be away, so they count only once it takes the batch. */
+  private readonly unconfirmed = new Map<string, KnownField>();
 
   /** @param measurement says where the points go, so that the types of another place are forgotten */
   constructor(table: string, measurement: string, memory: FieldMemory | null) {
@@ -94,6 +96,8 @@ export class FieldTypes {
 
   beginBatch(): void {
     this.listed = 'unasked';
+    for (const name of this.unconfirmed.keys()) this.fields.delete(name);
+    this.unconfirmed.clear();
     this.tried.clear();
     this.failedTrials = 0;
     this.learned.clear();
@@ -137,7 +141,7 @@ export class FieldTypes {
     for (let name = column; ; name += `_${sort}`) {
       if (name !== column && taken.includes(name)) continue;
       if (!mayAdd && !this.fields.has(name)) return null;
-      const field = this.fields.get(name) ?? this.remember(knownField(name, FIRST_TYPES[sort], column));
+      const field = this.fields.get(name) ?? this.add(knownField(name, FIRST_TYPES[sort], column));
       if (fits(value, field.type) && !this.contested.has(name)) return field;
       const mayTry = sort === 'number' && name === column && !this.learned.has(name);
       if (!mayTry || this.failedTrials >= MAX_FAILED_TRIALS) continue;
@@ -150,7 +154,7 @@ export class FieldTypes {
 
   /** The server has taken the request. */
   accepted(): void {
-    for (const field of this.tried.values()) this.remember(field);
+    for (const field of [...this.unconfirmed.values(), ...this.tried.values()]) this.remember(field);
   }
 
   /**
@@ -179,12 +183,19 @@ export class FieldTypes {
     return true;
   }
 
-  private remember(field: KnownField): KnownField {
-    if (this.hasQuestion) return field;
+  private add(field: KnownField): KnownField {
+    if (this.listed === null) {
+      this.fields.set(field.name, field);
+      this.unconfirmed.set(field.name, field);
+    } else if (!this.hasQuestion) this.remember(field);
+    return field;
+  }
+
+  private remember(field: KnownField): void {
     const { name, type, column } = field;
+    this.unconfirmed.delete(name);
     this.fields.set(name, field);
     this.memory?.state.put(this.table, name, JSON.stringify([type, column, this.digestOf(column)]));
-    return field;
   }
 
   private digestOf(column: string): string {

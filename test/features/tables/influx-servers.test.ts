@@ -248,6 +248,17 @@ describe.skipIf(!hasInflux)('a table (needs influxd)', () => {
     expect(await fieldsOf('forgotten')).toEqual([{ v: 20.5 }, { v: 21.5 }]);
   });
 
+  it('does so too if the server is away at the first reading', async () => {
+    await write('late v=20.5 1700000000000000000');
+    await useAsReader('late', 'v = "payload.v", time = "payload.t"');
+    await influx.crash();
+    await bench.send('late', [JSON.stringify({ v: '21.50', t: 1_702_000_000 })]);
+    await until(() => bench.problemOf('late'));
+    await influx.up();
+    await bench.drained('late');
+    expect(await fieldsOf('late')).toEqual([{ v: 20.5 }, { v: 21.5 }]);
+  });
+
   it('gives the numbers of double() their field back in the next shard', async () => {
     const t = 1_700_000_000;
     await use('back', 'v = "payload.v", time = "payload.t"');
