@@ -72,6 +72,13 @@ describe('listeners', () => {
     ['tcp.bind = "tls+nmq-tcp://127.0.0.1:1"', 'host:port expected'],
   ])('%s is refused', (text, why) => expect(() => loaded(`listeners.${text}`)).toThrow(why));
 
+  test.each([
+    'listeners.ssl { enable = false, keyfile = "pkcs11:token=a", certfile = "pkcs11:token=a" }',
+    'bridges.mqtt.a { enable = false, server = "tls+mqtt-tcp://a:1", ssl.cacertfile = "pkcs11:token=a" }',
+  ])('a block that is switched off may name a hardware token: %s', (text) => {
+    expect(loaded(text).told).not.toContain('PKCS#11');
+  });
+
   test('bind may be a URL, and wss stays closed without one', () => {
     const { listeners, told } = loaded(
       'listeners { tcp { bind = "nmq-tcp://127.0.0.1:7", mount_point = a }, wss.bind = "" }',

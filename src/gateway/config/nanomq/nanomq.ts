@@ -14,7 +14,7 @@ import { CACHE_SIZE, withAws, withCache, withInformationKeys } from './bridges.t
 import { databaseBlocksOf, withDatabases } from './databases.ts';
 import { warnOfDifferences } from './differences.ts';
 import { withNanomqListeners, withoutBareWss } from './listeners.ts';
-import { change, isOn, membersAt, withoutEmpty } from './tidy.ts';
+import { change, flagOf, isOn, membersAt, withoutEmpty } from './tidy.ts';
 import { adaptFirstForm } from './v014.ts';
 
 /** The maximum MQTT packet size. */
@@ -71,9 +71,11 @@ function withoutCacheSize(tree: BlockNode, sink: Sink): BlockNode {
 
 /** NanoMQ takes the URI of a hardware token in place of a file. */
 function refusePkcs11(tree: BlockNode, sink: Sink): void {
+  const isOff = (path: readonly string[]): boolean =>
+    path.some((_, i) => flagOf(nodeAt(tree, [...path.slice(0, i), 'enable'])) === false);
   for (const keys of ['listeners.*.*', 'listeners.*.*.*', 'bridges.mqtt.*.ssl.*'])
     for (const [path, value] of membersAt(tree, keys.split('.')))
-      if (path.at(-1)?.endsWith('file') && /^pkcs11:/i.test(textAt(value)))
+      if (path.at(-1)?.endsWith('file') && /^pkcs11:/i.test(textAt(value)) && !isOff(path))
         sink.problem(value.at, formatPath(path), 'PKCS#11 is not supported; name a PEM file');
 }
 
