@@ -1,5 +1,4 @@
-// The keys of sparkplug, with type, default and description. Data for config/schema/schema.ts; to add a key, add a row
-// here and its code name to sparkplug.ts, then run `make docs`.
+// The keys of sparkplug, with type, default and description. To add a key, add a row here and run `make docs`.
 import { block, list } from '../../gateway/config/schema/blocks.ts';
 import { flag, int, size, text } from '../../gateway/config/schema/keys.ts';
 import { ALWAYS, is } from '../../gateway/config/schema/when.ts';
