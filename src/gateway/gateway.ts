@@ -192,7 +192,7 @@ export class Gateway implements Service {
     const { bridges } = this;
     const url = ({ kind, address }: Bound): string => `${kind}://${address}`;
     const mqtt = this.bound.map(url);
-    const nng = bridges.list().flatMap((b) => b.endpoints.flatMap((e) => e.bound ?? []));
+    const nng = bridges.list().flatMap((b) => (b.type === 'mqtt' ? [] : b.endpoints.flatMap((e) => e.bound ?? [])));
     const proxy = this.list.offers.proxied?.bound.map(url);
     const web = this.list.web?.addresses;
     const ms = Math.round(clock.mono() - startedMs);

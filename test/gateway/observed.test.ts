@@ -27,6 +27,14 @@ test('GW-READY lists the enabled bridges by type', async () => {
   expect(ready(await started(TCP))?.fields?.bridges).toBeUndefined();
 });
 
+test('GW-READY gives no uplink as the address of an NNG bridge', async () => {
+  const { port } = await started(TCP);
+  // The uplink connects while the console starts.
+  const { messages } = await started(`${TCP}http_server.port = 0
+bridges.mqtt.up { server = "mqtt-tcp://127.0.0.1:${port}", forwards = [ { local_topic = "a" } ] }`);
+  expect(messages.find(({ id }) => id === 'GW-READY')?.fields?.nng).toEqual([]);
+});
+
 test('counters by reason are 0 before anything is counted', async () => {
   const { gateway } = await started(`${TCP}rules.r { from = "r", to = "s" }
 upstreams.u { servers = [ { addr = "127.0.0.1:1" } ] }
