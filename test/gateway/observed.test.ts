@@ -1,6 +1,8 @@
 // Observability from the start: the GW-READY line, zero-valued series, log levels of losses and recoveries.
-import { afterEach, expect, test } from 'vitest';
+import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
+import { RunningConfig } from '../../src/gateway/running.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
+import { until } from '../harness/wait.ts';
 
 const TCP = 'listeners.tcp { bind = "127.0.0.1:0" }\npersistence { enable = false }\n';
 const running: TestGateway[] = [];
@@ -28,10 +30,16 @@ test('GW-READY lists the enabled bridges by type', async () => {
 });
 
 test('GW-READY gives no uplink as the address of an NNG bridge', async () => {
-  const { port } = await started(TCP);
-  // The uplink connects while the console starts.
-  const { messages } = await started(`${TCP}http_server.port = 0
-bridges.mqtt.up { server = "mqtt-tcp://127.0.0.1:${port}", forwards = [ { local_topic = "a" } ] }`);
+  const hub = await started(TCP);
+  // On a slow machine, the uplink connects before the start is over.
+  const { start } = RunningConfig.prototype;
+  vi.spyOn(RunningConfig.prototype, 'start').mockImplementationOnce(async function (this: RunningConfig) {
+    await start.call(this);
+    await until(() => hub.messages.some(({ id }) => id === 'CLI-CONNECT'));
+  });
+  onTestFinished(() => void vi.restoreAllMocks());
+  const { messages } = await started(`${TCP}
+bridges.mqtt.up { server = "mqtt-tcp://127.0.0.1:${hub.port}", forwards = [ { local_topic = "a" } ] }`);
   expect(messages.find(({ id }) => id === 'GW-READY')?.fields?.nng).toEqual([]);
 });
 
