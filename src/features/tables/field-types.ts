@@ -66,7 +66,7 @@ export class FieldTypes {
   private failedTrials = 0;
   /** The fields that the server has listed in this batch; null if it does not say. */
   private listed: FieldList | null | 'unasked' | 'wanted' = 'unasked';
-  /** The new fields of a batch without that list. The server may be away, so they count only once it takes the batch. */
+  /** The new fields of a batch without that list. The server may be away, so they count only once it takes them. */
   private readonly unconfirmed = new Map<string, KnownField>();
 
   /** @param measurement says where the points go, so that the types of another place are forgotten */
