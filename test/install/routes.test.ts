@@ -139,7 +139,11 @@ describe.skipIf(lacking !== '')(`installing${lacking}`, { timeout: PATIENCE_MS }
     const file = configuration('make');
     await doesTheMainJob(() => place.start(clone, 'make', 'start', `CONF=${file}`));
     const check = (...words: string[]) => place.run(clone, 'node', 'dist/main.js', 'check', '-c', file, ...words);
-    expect(await check()).toBe(`${file}: ok\n`);
+    expect((await check()).split('\n')).toEqual([
+      `${file}: ok`,
+      expect.stringMatching(/http_server\.users: there is none, .* \(note\)$/),
+      '',
+    ]);
     expect(await check('--set', 'bridges.nng.pub.out.driver=nanomsg')).toContain('needs the npm package nanomsg');
   });
 

@@ -90,7 +90,7 @@ check_service() {
   expect "it may use the socket" "$(stat -c '%a %G' /run/tidegate/site.ipc)" "660 $worker"
   ! runuser -u $worker -- test -r /etc/tidegate/site.key || failed "the worker can read the key"
   expect "neither service has failed" "$(shown NRestarts) $(shown NRestarts $worker)" "0 0"
-  expect "check finds the configuration" "$(tidegate check 2>&1)" "/etc/tidegate/tidegate.toml: ok"
+  expect "check finds the configuration" "$(tidegate check 2>&1 | grep -v '(note)$')" "/etc/tidegate/tidegate.toml: ok"
 }
 
 lock_worker_out() {
@@ -123,7 +123,7 @@ check_dashboard() {
 with_line() { fetch_folder && sed -i "/^LIMIT = /a $1" $source; }
 
 install_reader() {
-  expect "no outdated copy is found" "$(cd /srv/site && tidegate check 2>&1)" "$etc/tidegate.toml: ok"
+  expect "no outdated copy is found" "$(cd /srv/site && tidegate check 2>&1 | grep -v '(note)$')" "$etc/tidegate.toml: ok"
   with_line "__import__('sqlite3').connect('file:$database?mode=ro', uri=True).execute('SELECT count(*) FROM readings')"
   (cd /srv/site && sh -ex guide.sh) || failed "a first worker that opens the database at its start"
 }
