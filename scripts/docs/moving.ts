@@ -151,8 +151,6 @@ a listener, \`http_server\` or \`ssl\` stops the start too.`;
 const ALIASES: Readonly<Record<string, string>> = {
   'bridges.mqtt.cache':
     'turns persistence on, and each bridge keeps `disk_cache_size` messages before it drops the oldest',
-  'bridges.mqtt.*.cache':
-    'replaces `bridges.mqtt.cache` for this bridge; all bridges share the store of the first cache',
   'listeners.ssl.peer_cert_as_username':
     '`cn` is read as `use_identity_as_username`, and `dn` as `use_subject_as_username`, also for `listeners.wss`',
   'http_server.users': 'each entry of the list becomes a user with the role `admin`',

@@ -105,15 +105,16 @@ test('a request of http_auth is left out with enable = false, and the service wi
 describe('bridges', () => {
   const SERVER = 'server = "mqtt-tcp://127.0.0.1:1", max_send_queue_len = 5';
 
-  test('a cache of its own replaces the shared one as a whole', () => {
-    const { bridges } = loaded(`bridges.mqtt { cache.disk_cache_size = 40, a { ${SERVER} }
-      b { ${SERVER}, cache.disk_cache_size = 30 }, c { ${SERVER}, cache {} }, d { ${SERVER}, cache.enable = false } }`);
-    expect(bridges.mqtt.map((one) => one.queue.maxCount ?? one.maxSendQueueLen)).toEqual([40, 30, 102_400, 5]);
+  test('a cache of its own is named as lacking, and needs no folder', () => {
+    const { persistence, told } = loaded(`bridges.mqtt.a { ${SERVER}, cache.mounted_file_path = "/srv/a/" }`);
+    expect(persistence?.enable).not.toBe(true);
+    expect(told).toMatch(/bridges\.mqtt\.a\.cache: .*not supported; write persistence/);
   });
 
-  test('a cache of its own turns the store on', () => {
-    const { persistence } = loaded(`bridges.mqtt.a { ${SERVER}, cache.mounted_file_path = "/srv/a/" }`);
-    expect(persistence).toMatchObject({ enable: true, path: '/srv/a/tidegate.db' });
+  test('the shared cache holds for a bridge with a cache of its own too', () => {
+    const { bridges } = loaded(`bridges.mqtt { cache.disk_cache_size = 40, a { ${SERVER} }
+      b { ${SERVER}, cache.disk_cache_size = 30 } }`);
+    expect(bridges.mqtt.map((one) => one.queue.maxCount)).toEqual([40, 40]);
   });
 
   test('the right spelling of a connect property comes first', () => {

@@ -5,7 +5,7 @@
 import { isIP } from 'node:net';
 import { maskUrl } from '../../../core/base/net/url.ts';
 import { PHRASES } from '../../../core/base/text/phrases.ts';
-import { block, list, needless, only, optional, pairs } from '../../../gateway/config/schema/blocks.ts';
+import { block, ignored, list, needless, only, optional, pairs } from '../../../gateway/config/schema/blocks.ts';
 import { checkRuleFilter, FALLBACK, QOS, TRACE } from '../../../gateway/config/schema/bridge-rule.ts';
 import { digit, duration, flag, int, masked, seconds, size, text, word } from '../../../gateway/config/schema/keys.ts';
 import { NANOMQ_SSL, TLS_CLIENT } from '../../../gateway/config/schema/listeners.ts';
@@ -541,6 +541,7 @@ const BRIDGE = block(
       when: is('hybrid_bridging', true),
     }),
     max_parallel_processes: needless('one connection keeps the order; no effect', 'number'),
+    cache: ignored('a cache for one bridge is not supported; write persistence, and queue.max_count here', 'block'),
     resend_wait: needless('no effect', 'number'),
     ...QUIC,
   },

@@ -1,4 +1,4 @@
-// Rewrites NanoMQ's bridges.aws, the caches of its bridges and its other spellings as keys of bridges.mqtt. Pure: the
+// Rewrites NanoMQ's bridges.aws, the cache of its bridges and its other spellings as keys of bridges.mqtt. Pure: the
 // input tree is not modified. Source: NanoMQ's documentation of data bridges.
 import type { Sink } from '../sink.ts';
 import { nodeOf } from '../text/grow.ts';
@@ -60,17 +60,14 @@ export function withInformationKeys(given: BlockNode): BlockNode {
 }
 
 /**
- * A cache keeps up to disk_cache_size messages of a bridge on disk, beyond max_send_queue_len, and then drops the
- * oldest. It turns persistence on unless the file decides that elsewhere. A bridge's own replaces the shared one.
+ * The cache keeps up to disk_cache_size messages of each bridge on disk, beyond max_send_queue_len, and then drops the
+ * oldest. It turns persistence on unless the file decides that elsewhere.
  */
 export function withCache(given: BlockNode, sink: Sink): BlockNode {
   const blocks = [...membersAt(given, [...BRIDGES, '*'])].map(([path]) => path);
-  const shared = blocks.filter((path) => ['cache', 'sqlite'].includes(path[2]) && !nodeAt(given, [...path, 'server']));
-  const bridges = blocks.filter((path) => !shared.includes(path));
-  const owners = bridges.filter((path) => blockAt(given, ...path, 'cache') !== null);
-  const others = bridges.filter((path) => !owners.includes(path));
-  const tree = shared.reduce((rest, path) => withCacheAt(rest, path, others, sink), given);
-  return owners.reduce((rest, path) => withCacheAt(rest, [...path, 'cache'], [path], sink), tree);
+  const caches = blocks.filter((path) => ['cache', 'sqlite'].includes(path[2]) && !nodeAt(given, [...path, 'server']));
+  const bridges = blocks.filter((path) => !caches.includes(path));
+  return caches.reduce((rest, path) => withCacheAt(rest, path, bridges, sink), given);
 }
 
 /** Replaces the cache at `path` with limits in these bridges. */
