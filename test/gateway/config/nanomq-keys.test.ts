@@ -52,6 +52,15 @@ describe('http_server.users as a list', () => {
     const logins = ['ann', 'bob', 'eve'].map((name) => site.call('GET', '/me', undefined, `${name}:${name}-password`));
     expect((await Promise.all(logins)).map(({ data }) => data?.role)).toEqual(['admin', undefined, 'viewer']);
   });
+
+  test('says where a user with a dot in the name is changed', async () => {
+    const list = '[{ username = ann, password = ann-password }, { username = "john.doe", password = secret }]';
+    const site = await started(`${TCP}, http_server { port = 0, users = ${list} }`);
+    const removal = await site.call('DELETE', '/users/john.doe', undefined, 'ann:ann-password');
+    expect(JSON.stringify(removal)).toContain('only in the configuration file');
+    const { data } = await site.call('GET', '/users', undefined, 'ann:ann-password');
+    expect(data).toMatchObject([{ fixed: false }, { username: 'john.doe', fixed: true }]);
+  });
 });
 
 describe('listeners', () => {

@@ -15,12 +15,17 @@ const NAME = /^[A-Za-z0-9_-]{1,64}$/;
 const LENGTH = phrase('lengthInRange', { from: 8, to: 512 });
 const PASSWORD = v.pipe(v.string(LENGTH), v.minLength(8, LENGTH), v.maxLength(512, LENGTH));
 
-/** `fixed`: defined by http_server.username; editable only in the configuration. */
+/** `fixed`: editable only in the configuration. */
 const WEB_USER = component(
   'WebUser',
   v.object({ username: TEXT, role: v.picklist(ROLES), hashed: FLAG, fixed: FLAG, etag: TEXT }),
 );
 export type WebUserJson = TypeOf<typeof WEB_USER>;
+
+/** A name in NanoMQ's list of users can have a dot, which the key of a change cannot. */
+function isFixed({ config }: RouteParts, name: string): boolean {
+  return config.current().httpServer?.username === name || !NAME.test(name);
+}
 
 /** Whether an admin remains if `name` gets `role` (null = removed). */
 function leavesAdmin({ settings }: ConsoleOptions, name: string, role: Role | null): boolean {
@@ -38,11 +43,11 @@ const ON_USER = {
   query: { keep: KEEP, dry_run: TRIAL_QUERY.dry_run, ...IF_MATCH },
   reply: CHANGE.reply,
   errors: ['user', 'denied'],
-  find: ({ config, settings }: RouteParts, { params: { name } }: RawCall) => {
-    if (!NAME.test(name)) return fail('value', PHRASES.userName, '/name');
-    if (config.current().httpServer?.username === name)
-      return fail('denied', 'the user of http_server.username is changed in the configuration');
-    return settings().users.find(({ username }) => username === name);
+  find: (parts: RouteParts, { params: { name } }: RawCall) => {
+    const user = parts.settings().users.find(({ username }) => username === name);
+    if (user === undefined && !NAME.test(name)) return fail('value', PHRASES.userName, '/name');
+    if (isFixed(parts, name)) return fail('denied', 'this user can be changed only in the configuration file');
+    return user;
   },
 } as const;
 
@@ -51,14 +56,13 @@ export const USER_ROUTES = [
     text: 'users of console and API with their roles',
     role: 'admin',
     reply: { data: arrayOf(WEB_USER), auth_type: v.picklist(['basic', 'jwt', 'no_auth']) },
-    handle: (_, { config, settings }) => {
-      const { users, authType } = settings();
-      const first = config.current().httpServer?.username;
+    handle: (_, parts) => {
+      const { users, authType } = parts.settings();
       const data = users.map(({ username, role, hashed = false }) => ({
         username,
         role,
         hashed,
-        fixed: username === first,
+        fixed: isFixed(parts, username),
         etag: etagOf(role),
       }));
       return { data, auth_type: authType };

@@ -31,7 +31,7 @@ export const REFUSAL_WORDS: Readonly<Record<string, string>> = {
   'without username and password the server listens on 127.0.0.1 only': '没有用户名和密码时，服务器只监听 127.0.0.1',
   'no_auth asks for no login, and jwt accepts only tokens': 'no_auth 不要求登录，而 jwt 只接受令牌',
   'topics below $SYS belong to the gateway': '$SYS 下的主题属于网关',
-  'the user of http_server.username is changed in the configuration': 'http_server.username 的用户需在配置中修改',
+  'this user can be changed only in the configuration file': '此用户只能在配置文件中修改',
   'the message is not safe yet: a bridge or the disk is slow': '消息尚未安全保存：桥接或磁盘较慢',
   'this gateway is a standby; ask the owner': '此网关是备用节点；请向主节点发出请求',
   'no such file': '没有这个文件',
