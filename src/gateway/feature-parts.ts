@@ -58,6 +58,12 @@ function onDemand(declared: FeaturePart, wiring: PartWiring): Part {
     get reads() {
       return part?.reads;
     },
+    get graceMs() {
+      return part?.graceMs;
+    },
+    get leavesShare() {
+      return part?.leavesShare;
+    },
     prepare: async (transition) => {
       if (part === null && declared.isUsed(transition.next.config)) part = await declared.load(wiring);
       return part?.prepare?.(transition) ?? {};
