@@ -117,7 +117,7 @@ describe('bridges', () => {
   test('a cache of its own is named as lacking, and needs no folder', () => {
     const { persistence, told } = loaded(`bridges.mqtt.a { ${SERVER}, cache.mounted_file_path = "/srv/a/" }`);
     expect(persistence?.enable).not.toBe(true);
-    expect(told).toMatch(/bridges\.mqtt\.a\.cache: .*not supported; write persistence/);
+    expect(told).toMatch(/bridges\.mqtt\.a\.cache: .*not supported; persistence\.path/);
   });
 
   test('the shared cache holds for a bridge with a cache of its own too', () => {

@@ -541,7 +541,7 @@ const BRIDGE = block(
       when: is('hybrid_bridging', true),
     }),
     max_parallel_processes: needless('one connection keeps the order; no effect', 'number'),
-    cache: ignored('a cache for one bridge is not supported; write persistence, and queue.max_count here', 'block'),
+    cache: ignored('a cache for one bridge is not supported; persistence.path keeps its queue on disk', 'block'),
     resend_wait: needless('no effect', 'number'),
     ...QUIC,
   },
