@@ -96,9 +96,9 @@ new_desk() {
 }
 
 if wants changes; then
-  old=$base/tidegate_2.0.0_$arch.deb
+  old=$base/tidegate_3.0.0_$arch.deb
   if [ ! -e "$old" ]; then
-    git clone -q ../.. "$work/old" && git -C "$work/old" checkout -q ade1d079
+    git clone -q ../.. "$work/old" && git -C "$work/old" checkout -q c3a1efee
     XZ_LEVEL=0 make -C "$work/old" deb ARCHS="$arch" && mv "$work/old/release/${old##*/}" "$old"
     rm -rf "$work/old"
   fi

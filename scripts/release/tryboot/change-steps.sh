@@ -268,7 +268,7 @@ install_old_site() {
   sh /srv/old/install-worker.sh || failed "install-worker.sh of the last release"
 }
 
-# The last release let this file pass, and with it every client.
+# The running gateway has not read this file, so only the upgrade can notice it.
 refuse_upgrade() {
   local pid said
   echo 'auth.pwd_file = "passwords"' >$etc/tidegate.d/slip.conf
