@@ -48,6 +48,8 @@ export class QueueCapacity implements RoomFigures {
   evictTo = -1;
   /** Whether the queue has ever outgrown its assured room. */
   hasOutgrown = false;
+  /** Whether it has grown on room that others were to give back. See shrinkToShare(). */
+  private isOnCredit = false;
   /** The queue's count of deliveries when it last grew beyond that room; -1 if its receiver has connected since. */
   private delivered = -1;
   /** heldBytes() when that count was first seen. */
@@ -76,7 +78,7 @@ export class QueueCapacity implements RoomFigures {
   /** A message of this size is about to be added, or turned away. */
   noteDemand(size: number): void {
     const { queue } = this;
-    if (queue.isClaimant) queue.parts.spare.claim(queue);
+    if (queue.isClaimant) this.isOnCredit = queue.parts.spare.claim(queue) || (this.isOnCredit && this.pastShare);
     else this.noteHolding(size);
     if (!this.outgrows(size)) return;
     this.hasOutgrown = true;
@@ -354,6 +356,18 @@ export class QueueCapacity implements RoomFigures {
     if (shrinks) this.evictTo = Math.max(size, leastBytes, (planned ? this.evictTo : this.usedBytes) - size);
     else if (!planned) this.evictTo = this.pastShare ? Math.min(this.maxBytes, this.usedBytes) : this.maxBytes;
     this.evictUpTo = shrinks ? Math.max(priority, planned ? this.evictUpTo : 0) : Number.POSITIVE_INFINITY;
+  }
+
+  /**
+   * Call while the store is full. A burst can fill it before the holders turn out to have nothing to give (spare.ts).
+   * No message then gets as far as planEviction(), so the store would stay full until the receiver returns.
+   */
+  shrinkToShare(): void {
+    if (!this.isOnCredit || this.evictTo >= 0 || !this.pastShare) return;
+    if (this.limits.overflow !== 'drop_oldest' || this.atShare() !== 'overflow') return;
+    this.evictTo = this.sharedBytes = this.usedBytes + leftInShare(this);
+    this.evictUpTo = Number.POSITIVE_INFINITY;
+    this.evict();
   }
 
   /**

@@ -424,7 +424,7 @@ export interface QueueSet {
   tableOf(name: string): string;
   /** Those that hold spare room in the store, the largest first. */
   spareHolders(): SpareHolder[];
-  /** Has spare room given back for the queues that need it. Call it while the store is full, since none grows then. */
+  /** Makes the room that the queues would make if they grew. Call it while the store is full, since none grows then. */
   claimRoom(): void;
   /** A new queue for a session. The caller keeps it; all() does not list it. */
   forSession(clientId: string, durable: boolean, account: QueueAccount, limits: QueueLimits): SessionQueue;

@@ -137,7 +137,11 @@ export class QueueRegistry implements QueueSet, QueueAccount {
   }
 
   claimRoom(): void {
-    for (const queue of this.named.values()) if (queue.user !== null) this.parts.spare.claim(queue);
+    for (const queue of this.named.values()) {
+      if (queue.user === null) continue;
+      this.parts.spare.claim(queue);
+      queue.capacity.shrinkToShare();
+    }
   }
 
   remove(name: string): void {

@@ -121,15 +121,16 @@ export class SpareRoom {
     return this.offeredBytes + this.droppedBytes;
   }
 
-  /** The queue is about to grow. Has room given back if it needs that. */
-  claim(queue: QueueContents): void {
-    if (this.state === 'stopped' || this.bytesFor(queue) === 0) return;
+  /** The queue is about to grow. Has room given back if it needs that, and returns whether it does. */
+  claim(queue: QueueContents): boolean {
+    if (this.state === 'stopped' || this.bytesFor(queue) === 0) return false;
     this.claimants.add(queue);
     if (this.lackOf(queue) > this.marginBytes / 2) this.store?.pausePublishers?.(true);
-    if (this.state === 'giving') return;
+    if (this.state === 'giving') return true;
     this.state = 'giving';
     // A holder's user is called, which must not happen in the middle of routing a message.
     queueMicrotask(() => void this.giveBack(queue));
+    return true;
   }
 
   /** How much more free room a queue needs; 0 or less if none, or if it is no claimant. */

@@ -36,6 +36,7 @@ async function setUp(budget = 4 * MB, path = storePath()) {
   let serial = 0;
   return {
     queues,
+    journal,
     path,
     stop,
     session(clientId: string, online = false, limits = UNWRITTEN): Queue {
@@ -102,6 +103,41 @@ test.for([
   const before = push.length;
   await publish(OUTAGE - written.length, { b: [written] });
   expect([written.length, before, push.length < before]).toEqual([OUTAGE, 3000, isGiven]);
+});
+
+test.for([
+  ['an uplink that has grown on it drops its oldest messages', {}, true],
+  ['a work queue keeps all', { overflow: 'block', atShare: 'refuse' }, false],
+] as const)('if a burst fills the store and the spare room frees nothing, %s', async ([, limits, drops]) => {
+  const { queues, journal, session, bridge, publish } = await setUp();
+  const [absent, claimant] = [session('a'), bridge('mqtt:up', 'up', limits)];
+  claimant.user = { readable() {}, dropped() {} };
+  await publish(8000, { up: [absent, claimant] });
+  // Within one tick, so that the session is not searched meanwhile.
+  for (let n = 8001; n <= 17_000; n++) claimant.append(message('up', `${n}`.padEnd(1024)), newEnvelope(1));
+  const commit = () => new Promise<void>((resolve) => journal.whenDurable(resolve));
+  await commit();
+  const held = claimant.length;
+  expect(journal.accepting).toBe(false);
+  for (let looks = 0; looks < 20 && !journal.accepting; looks++) {
+    queues.claimRoom();
+    await numbersIn(absent);
+    await commit();
+  }
+  expect([journal.accepting, claimant.length < held]).toEqual([drops, drops]);
+  expect(claimant.length).toBeGreaterThan(OUTAGE);
+  expect(await numbersIn(claimant)).toEqual(range(held + 1 - claimant.length, held));
+});
+
+test('a queue that has not grown on spare room drops nothing when another fills the store', async () => {
+  const { queues, journal, bridge, publish } = await setUp();
+  const [uplink, other] = [bridge('mqtt:up', 'up'), bridge('nng:work', 'work', { atShare: 'refuse' })];
+  uplink.user = { readable() {}, dropped() {} };
+  await publish(8000, { up: [uplink] });
+  for (let n = 0; n < 9000; n++) other.append(message('work', 'x'.repeat(1024)), newEnvelope(1), null, true);
+  await new Promise<void>((resolve) => journal.whenDurable(resolve));
+  queues.claimRoom();
+  expect([journal.accepting, (await numbersIn(uplink)).length, uplink.length]).toEqual([false, 8000, 8000]);
 });
 
 test('a session that has got nothing since a restart gives its room back too', async () => {

@@ -47,6 +47,20 @@ test.for<[string, Scene]>([
   expect(await play(program, scene)).toMatchObject({ excused: 0, complaints: [] });
 });
 
+test('a burst from a process leaves no store full while an uplink and a session are away', async () => {
+  const outcome = await play(program, {
+    hasStore: true,
+    roomBytes: 16 * 1024 * 1024,
+    receivers: ['uplink', 'session'],
+    steps: [
+      { kind: 'leave', receiver: 'uplink' },
+      { kind: 'leave', receiver: 'session' },
+      { kind: 'burst', source: 'pull', count: 12_000, bytes: 2000 },
+    ],
+  });
+  expect(outcome.complaints).toEqual([]);
+});
+
 test('an outage gets the room of an abandoned session, and what that loses is counted', async () => {
   const outcome = await play(program, {
     hasStore: true,
