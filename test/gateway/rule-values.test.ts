@@ -250,6 +250,14 @@ describe('for', () => {
     expect(await next()).toEqual([`out/a {"topic":"line/a/temp","active":false,"since":"${since}"}`]);
   });
 
+  it('judges a wait by the limit that raises the alarm, if a new condition has two', async () => {
+    const { send, next, change } = await line(HOT);
+    await send('line/a/temp', '81');
+    await send('line/b/temp', '95');
+    await change(HOT.replace('80', '(active ? 70 : 90)'));
+    expect(await next(100)).toEqual([expect.stringContaining('out/b ')]);
+  });
+
   it('ends a wait whose message fails a new condition, and ends an alarm on request', async () => {
     const { plant, send, next, change } = await line(HOT);
     await send('line/a/temp', '81');

@@ -188,6 +188,13 @@ test('a series has count, min, max, mean and last per step, from JSON fields and
   expect(recordings.series({ filter: 'j', field: '__proto__.x', from: 0, to: 9, points: 1 })[0].points).toEqual([]);
 });
 
+test('a chart has the topics with numbers first, even behind ten topics of text', () => {
+  const texts = Array.from({ length: 10 }, (_, n) => ({ time: 1, topic: `a/${n}`, payload: 'on' }));
+  recordings.write(batchOf([...texts, { time: 1, topic: 'z', payload: '5' }]));
+  const series = recordings.series({ filter: '#', field: '', from: 0, to: 9, points: 1 });
+  expect(series.slice(0, 2).map(({ topic }) => topic)).toEqual(['z', 'a/0']);
+});
+
 test('above the size limit, the oldest messages and unused topic names are deleted', () => {
   const bounds = new Bounds(db, { keepMs: 0, maxBytes: 1 << 20 });
   const rows = Array.from({ length: 8000 }, (_, i) => ({

@@ -98,6 +98,9 @@ describe.skipIf(!hasInflux)('a table (needs influxd)', () => {
       { f1: -1, other_fields: '{"more":5}' },
     ]);
     expect(bench.logged('TAB-FIELDS', 'many')).toHaveLength(1);
+    await send('many', [{ f1: -2, other_fields: 'own', more: 6 }]);
+    const [own] = await influx.query('SELECT /^(f1|other_fields.*)$/ FROM many WHERE f1 = -2');
+    expect(own).toMatchObject({ other_fields: 'own', other_fields_field: '{"more":6}' });
   });
 
   it.each(['', ', time = now'])('gives each reading of a burst its own point, in order%s', async (time) => {

@@ -23,3 +23,19 @@ test.each([
   value.load(new Message('a', Buffer.from('x'), 1, true, null, 0, CLIENT));
   expect(values.kindOf(value, { filter: 'a', localTopic: 'a', retainFlag: 'exact', fetchesNothing: false })).toBe(kind);
 });
+
+test.for([
+  ['waits for a SUBACK', false],
+  ['does not wait for the SUBACK of a filter that was removed', true],
+] as const)('a fetch %s', ([, isRemoved]) => {
+  const clock = new FakeClock();
+  const values = new RemoteValues(clock);
+  values.attach({ terms: { isResumed: false }, roundTripMs: 0 } as never, [], { subscription: [] } as never);
+  values.subscribing('down/#', 0);
+  if (isRemoved) values.unsubscribing('down/#');
+  for (let tenths = 0; tenths < 20; tenths++) {
+    clock.advance(100);
+    values.tick(clock.mono());
+  }
+  expect(values.isComplete).toBe(isRemoved);
+});

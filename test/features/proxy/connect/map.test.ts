@@ -14,7 +14,8 @@ function table(values: Record<string, string>, { ignoreCase = false, hostnames =
   const built = config.proxy[0].map;
   assert(built !== null);
   const steps = proxyWays(JSON.parse(JSON.stringify(tree)), config.proxy)[0].steps;
-  return { ...compileMap(built), listed: steps.flatMap(({ kind, to }) => (kind === 'map' ? to[0].upstream : [])) };
+  const entries = steps.filter(({ kind }) => kind === 'map');
+  return { ...compileMap(built), entries, listed: entries.map(({ to }) => to[0].upstream) };
 }
 
 describe('a map', () => {
@@ -23,6 +24,11 @@ describe('a map', () => {
     const { find, listed } = table({ ...values, '10.1.0.1': 'text' }, { source: `\${remote_addr}` });
     expect(listed).toEqual(['text', 'narrow', 'wide', 'suffix', 'prefix', 'pattern']);
     expect(['10.1.0.1', '10.1.1.1', '10.2.0.1', '10.x.1', '10.x', 'x1'].map(find)).toEqual(listed);
+  });
+
+  it.each([true, false])('lists ignore_case = %s with a text, and never with a pattern', (ignoreCase) => {
+    const { entries } = table({ a: 'text', '~b': 'pattern' }, { ignoreCase });
+    expect(entries.map((entry) => entry.ignore_case === true)).toEqual([ignoreCase, false]);
   });
 
   it('prefers texts, then the longest *. mask, the longest .* mask, the first pattern, the default', () => {
