@@ -232,7 +232,7 @@ function proxies(): Mode[] {
     { match: { clientid: 'z' }, upstream: 'q' },
     { match: { clientid: 'y' }, split },
   ];
-  const routing = { routes, split, map: { values: { z: 'q' } }, limit_rate: { per_ip: '2/s' } };
+  const routing = { routes, split, map: { values: { z: 'q', '*.z': 'q' } }, limit_rate: { per_ip: '2/s' } };
   const access_log = { file: '<dir>/access.log', rotation: { size: '1KB' } };
   const secure = { ...MUTUAL_TLS, certificates: [{ servername: 'b.example', ...SERVER_TLS }] };
   const url = (scheme: string, port: string) => `${scheme}://127.0.0.1:<${port}>`;
