@@ -54,6 +54,22 @@ test.each([
   },
 );
 
+test.each([502, 429])('a client whose pictures draw %i for an hour holds up no other, and they stay on disk', (code) =>
+  holds({
+    ...{ kind: 'webhook', graceMs: 60_000, troubles: [{ by: 'message', fault: 'refuses', code }] },
+    streams: [steady('t', 2000, 1800), { ...steady('full', 4000, 900), badEvery: 1, bytes: 60_000 }],
+    most: { worstDelayMs: 15_000, overtakers: 1 },
+  }),
+);
+
+test.each([1000, 2000])('events of a client that all draw 502 never stop those that come every %i ms', (everyMs) =>
+  holds({
+    ...{ kind: 'webhook', graceMs: 60_000, troubles: [{ by: 'message', fault: 'refuses', code: 502 }] },
+    streams: [steady('t', everyMs, 900_000 / everyMs), { ...steady('full', 4000, 225), badEvery: 1 }],
+    most: { worstDelayMs: 15_000, overtakers: 0 },
+  }),
+);
+
 test('an outage makes no dead letter of the messages of a busy topic', async () => {
   const { figures } = await judge({
     ...{ kind: 'mqtt', streams: [steady('t', 200, 100), { ...steady('full', 200, 50), badEvery: 1 }] },

@@ -20,6 +20,10 @@ export class KeyOrder {
     return this.lines.has(key);
   }
 
+  isHeld(key: string): boolean {
+    return (this.lines.get(key)?.holders.size ?? 0) > 0;
+  }
+
   /**
    * Whether a message must wait, because another request holds its key or an older message waits for it.
    * @param request the step of the batch that the message would join, or 0. It may join the batch that holds its key

@@ -46,6 +46,8 @@ export class DeliveryTracker {
     this.deferred = new DeferredQueue(queue, (entry, history) => {
       const delivery = this.of(entry);
       delivery.history = history;
+      // A message that has drawn "busy" is shelved only once it is set aside, and must not get its place back.
+      if (history.failure === 'busy' && this.keepsOrderWhenBusy) delivery.place = 'set aside';
       return this.setState(delivery, 'deferred');
     });
   }
@@ -159,11 +161,12 @@ export class DeliveryTracker {
   }
 
   /**
-   * Parks the entry at the cursor until its key is free, and returns true, since the cursor can move on. A deferred
-   * entry is parked already, so it stays where it is, and the result is false.
+   * Parks an entry until its key is free, and returns true, since the dispatcher can move on. A deferred entry stays
+   * where it is while the key is held, and the result is false. Otherwise no answer is due that would end its wait:
+   * the key's line is waiting for a message with a place, whose retry the entry would hold up for good.
    */
   waitForKey(entry: Entry, key: string): boolean {
-    if (entry.parked) return false;
+    if (entry.parked && this.keys.isHeld(key)) return false;
     this.keys.wait(key, this.setState(this.take(entry), 'behind'));
     this.queue.park(entry);
     return true;
@@ -189,7 +192,8 @@ export class DeliveryTracker {
   defer(delivery: Delivery, needed: boolean): void {
     const { entry, key } = delivery;
     const fits = this.bytes.deferred < (needed ? PARKED.bytes / 2 : DEFERRED_BYTES);
-    const shelve = !fits && entry.stored && entry.state === 'queued' && !this.strict && delivery.place === 'none';
+    const hasPlace = this.strict || delivery.place === 'reserved' || delivery.place === 'refused';
+    const shelve = !fits && entry.stored && entry.state === 'queued' && !hasPlace;
     this.queue.park(entry);
     this.setState(delivery, shelve ? 'queued' : 'deferred');
     this.deferred.add(delivery, shelve);
