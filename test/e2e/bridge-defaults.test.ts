@@ -171,6 +171,30 @@ for (const [column, { name, installed, version, hasQos2, start }] of PEERS.entri
       await expect.poll(() => payloads(near)).toEqual(TEN);
     });
 
+    // Only an echo shows the order of the two, and our aedes engine takes the bridge bit.
+    if (version === 4 && name !== 'aedes')
+      test('a value that both sides change in an outage is the same afterwards, behind 300 commands', async () => {
+        const line = await UplinkLine.to(remote.port);
+        const rules = `forwards = [${UP}, { local_topic = "both/#", stored = true }], subscription = [{ remote_topic = "both/#", qos = 1 }]`;
+        const edge = await gatewayOf(bridgeConf(line.port, `clientid = both, ${rules}`));
+        await untilSubscribed(edge.port, remote.port);
+        const [far, near] = [await clientAt(remote.port), await clientAt(edge.port)];
+        await near.subscribe('both/#');
+        line.down = true;
+        const { made } = line;
+        await expect.poll(() => line.made).toBeGreaterThan(made + 2);
+        await near.publish('both/pump', '30', true);
+        for (let n = 0; n < 300; n++) await far.publish('both/command', 'go');
+        await far.publish('both/pump', '25', true);
+        await far.subscribe('both/pump');
+        line.down = false;
+        await expect.poll(() => payloads(far)).toContain('30');
+        await far.publish('both/command', 'last');
+        await expect.poll(() => payloads(near).at(-1)).toBe('last');
+        await expect.poll(() => retainedAt(edge.port, 'both/#')).toEqual(['both/pump 30']);
+        expect(payloads(near).filter((text) => text === '30')).toEqual(['30']);
+      });
+
     for (const [commit, keys] of sampled(Object.entries(RELEASES), 3, column))
       test.skipIf(!hasCommit(commit))(
         `an upgrade in mid-outage loses neither readings nor commands (commit ${commit})`,

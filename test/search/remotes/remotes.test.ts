@@ -335,23 +335,66 @@ describe.each(MAKES)('retained values at $name', ({ make, copies }) => {
       }),
     );
 
+    const pumps = (box: Box): string[] =>
+      Object.values(box.values).map((side) => side.find((one) => /pump/.test(one))?.split(' ')[1] ?? '-');
+    const crowd = (box: Box): void => {
+      for (let n = 0; n < 100; n++) box.remote.publish(value('1', `down/other/${n}`));
+    };
+
     // Behind a full send window, the centre's message comes after the acknowledgement, like an answer to the box's.
-    test.each(['', ', retain = true'])(
-      'values that swap behind 100 messages agree at the next change (qos = 1%s)',
-      (key) =>
-        started({ ...make, sendWindow: 20 }, BOTH.replace('qos = 1', `qos = 1${key}`), async (box) => {
-          const pumps = (): string[] =>
-            Object.values(box.values).flatMap((side) => side.filter((one) => /pump/.test(one)));
-          const meanwhile = (): void => {
-            for (let n = 0; n < 100; n++) box.remote.publish(value('1', `down/other/${n}`));
-            both(box);
-          };
-          await outage(box, meanwhile, endsSession);
-          expect(pumps()).toEqual(['down/pump 25', 'down/pump 30']);
-          box.remote.publish(value('40'));
-          await box.run(500);
-          expect(pumps()).toEqual(['down/pump 40', 'down/pump 40']);
-        }),
+    // Only an echo tells the two apart.
+    test.each([
+      ['', '30', '25'],
+      [', retain = true', '30', '25'],
+      ['', '30', ''],
+      ['', '', '25'],
+    ])('behind 100 messages (qos = 1%s), the box sets %j and the centre %j', (key, own, other) =>
+      started({ ...make, sendWindow: 20 }, BOTH.replace('qos = 1', `qos = 1${key}`), async (box) => {
+        await outage(box, () => box.remote.publish(value('20')), true);
+        const meanwhile = (): void => {
+          crowd(box);
+          box.publish(value(own));
+          box.remote.publish(value(other));
+        };
+        await outage(box, meanwhile, endsSession);
+        const swaps = make.bit === 'takes' && !endsSession;
+        expect(pumps(box)).toEqual([(swaps ? other : own) || '-', own || '-']);
+        expect(payloads(box.got.filter(({ topic }) => topic === 'down/pump'))).not.toContain('30');
+        box.remote.publish(value('40'));
+        await box.run(500);
+        expect(pumps(box)).toEqual(['40', '40']);
+      }),
+    );
+
+    test('an old value that is fetched behind 100 others does not undo a change of the box', () =>
+      started({ ...make, sendWindow: 20 }, BOTH, async (box) => {
+        const fill = (): void => {
+          crowd(box);
+          box.remote.publish(value('20'));
+        };
+        await outage(box, fill, true);
+        await outage(box, () => box.publish(value('30')), endsSession);
+        const pumped = payloads(box.got.filter(({ topic }) => topic === 'down/pump'));
+        expect([pumps(box), pumped]).toEqual([['30', '30'], ['20']]);
+      }));
+
+    test.each<[string, (box: Box) => void]>([
+      ['the topic is new', crowd],
+      ['the box has cleared it', (box) => box.publish(value(''))],
+      ['the centre has cleared it', (box) => box.remote.publish(value(''))],
+      ['the remote has lost its values', (box) => [box.remote.retained, box.remote.sessions].map((all) => all.clear())],
+    ])('the answer of the centre stays if nothing is fetched, because %s', (name, prepare) =>
+      started({ ...make, sendWindow: 20 }, BOTH.replace('qos = 1', 'qos = 1, retain = true'), async (box) => {
+        const { remote } = box;
+        if (name !== 'the topic is new') await outage(box, () => remote.publish(value('20')), true);
+        prepare(box);
+        await box.run(3000);
+        await outage(box, () => ['98', '99'].map((text) => box.publish(value(text))), endsSession, 0);
+        await box.until(() => payloads(remote.got).includes('99'), 10_000);
+        remote.publish(value('50'));
+        await box.run(10_000);
+        expect(pumps(box)).toEqual(['50', '50']);
+      }),
     );
 
     test.each([

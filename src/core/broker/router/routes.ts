@@ -317,7 +317,7 @@ export class Routes implements Router {
     return removed;
   }
 
-  private retain(publication: Publication): void {
+  retain(publication: Publication): void {
     if (publication.topic.startsWith(COMMANDS)) return;
     if (publication.payloadEnd === publication.payloadStart) {
       // Delete [MQTT-3.3.1-6] and store nothing [MQTT-3.3.1-7]; the acknowledgement still waits for the commit.

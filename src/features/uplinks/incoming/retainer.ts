@@ -17,6 +17,7 @@ import type { Terms } from '../line/terms.ts';
 import type { Echoes } from '../loops/echoes.ts';
 import type { MqttParts, MqttSubscription } from '../options.ts';
 import type { OwnValues } from '../outgoing/own-values.ts';
+import { Crossings } from './crossings.ts';
 import { isEmpty, RemoteValues, type ValueKind, type ValueRoute } from './values.ts';
 
 const TIMES: Readonly<Partial<Record<ValueKind, ArrivalTime>>> = { fetched: FETCHED_TIME, old: UNKNOWN_TIME };
@@ -38,6 +39,7 @@ export type LocalValues = Pick<OwnValues, 'owes' | 'defends'>;
 
 export class Retainer {
   readonly values: RemoteValues;
+  readonly crossings = new Crossings();
   private readonly broker: MqttParts['broker'];
   /** As in Origin.bridge. */
   private readonly source: string;
@@ -67,7 +69,8 @@ export class Retainer {
     if (isSurelyPlain) return deliver(client, from, to, false, null);
     const held = client.retainedAt?.(to.topic) ?? null;
     const isCopy = held?.origin.bridge === this.source;
-    const isOverwritten = !isCopy && (own.owes(to.topic) || values.isCleared(from.topic));
+    this.crossings.arriving(from.topic, to.topic, held);
+    const isOverwritten = !isCopy && (own.owes(to.topic) || values.isChanged(from.topic));
     // Until the fetch is complete, a message may be one that has waited at the remote.
     const mayRetain = values.isComplete || isCopy || !own.defends(to.topic);
     if (!from.retain) {
@@ -89,6 +92,16 @@ export class Retainer {
     values.taken(from, route, kind);
     values.brought(to.topic, held !== null);
     return outcome;
+  }
+
+  /** Takes back a value of the remote that is older than the echoed one. Subscribers have had both already. */
+  echoed(client: LocalClient, echo: Publication): void {
+    const crossed = this.crossings.echoed(echo);
+    if (crossed === null) return;
+    const held = client.retainedAt?.(crossed.localTopic) ?? null;
+    if (held !== null && held.origin.bridge !== this.source) return;
+    if (crossed.value !== null) this.broker.restoreRetained?.(crossed.value);
+    else if (held !== null) this.broker.forgetRetained?.(held.topic);
   }
 }
 

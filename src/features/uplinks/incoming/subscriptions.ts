@@ -196,6 +196,7 @@ export class Subscriptions implements LocalSide, ReturnPath {
     const wanted = this.ruleFor(topic) ?? (topic.includes('.') ? this.ruleFor(topic.replaceAll('.', '/')) : null);
     if (wanted === null && this.transparent?.wants(topic) !== true) return;
     if (this.echoes.isWatching) this.echoes.sent(message);
+    if (this.echoes.isWatching && message.retain) this.retainer.crossings.sent(message);
     if (message.retain) this.values.sent(topic, message.payloadEnd === message.payloadStart);
   }
 
@@ -204,6 +205,7 @@ export class Subscriptions implements LocalSide, ReturnPath {
     this.hold = null;
     if (this.channel?.take(publication) === true || this.echoes.isTest(publication)) return SUCCESS;
     if (this.echoes.isEcho(publication)) {
+      if (this.client !== null) this.retainer.echoed(this.client, publication);
       this.count(topic, 'loop');
       return SUCCESS;
     }

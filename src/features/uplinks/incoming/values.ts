@@ -53,10 +53,12 @@ export interface ValueRoute {
 class TopicMemory {
   /** It has come or gone with RETAIN. */
   hasValue = false;
-  /** The bridge has cleared it at the remote during a fetch, whose answer is then out of date. */
-  isCleared = false;
+  /** What the bridge has done to its value at the remote during a fetch, whose answer is then out of date. */
+  change: 'cleared' | 'set' | null = null;
   /** A fetch brings one value for each local topic, and these have had theirs. */
   served: (readonly [Fetch, localTopic: string])[] = [];
+  /** The remote has sent a value for it, and neither side has cleared that. */
+  isSet = false;
   /** Of the last value that subscribers have had. */
   digest: number | null = null;
   /** The connection on which its value has come without DUP. */
@@ -166,7 +168,7 @@ export class RemoteValues {
     this.pending = null;
     // The remote has sent all that it has, so a value that comes now is live.
     if (waitedMs - pending.messageMs >= SILENCE_MS) for (const fetch of running.values()) fetch.isOver = true;
-    for (const memory of this.topics.values()) memory.isCleared = false;
+    for (const memory of this.topics.values()) memory.change = null;
   }
 
   /** The remote is not silent, or the bridge cannot tell, since it is behind with reading. */
@@ -232,6 +234,7 @@ export class RemoteValues {
     const running = this.fetchesOf(null, topic);
     const answered = kind === 'fetched' ? this.fetchesOf(filter, topic) : [];
     memory.digest = digestOf(publication);
+    memory.isSet = !isEmpty(publication);
     memory.hasValue = true;
     if (answered.length > 0 && this.pending !== null) this.pending.valueMs = this.clock.mono();
     if (kind !== 'new') answered.push(this.latest);
@@ -245,13 +248,19 @@ export class RemoteValues {
   /** The bridge has sent a message with RETAIN on a topic that it reads. */
   sent(topic: string, clears: boolean): void {
     const memory = this.of(topic);
-    memory.isCleared = clears && this.pending !== null;
+    if (this.pending !== null) memory.change = clears ? 'cleared' : 'set';
+    memory.isSet &&= !clears;
     memory.hasValue = true;
   }
 
-  /** Whether the bridge has cleared a topic since it has asked for its value. */
-  isCleared(topic: string): boolean {
-    return this.topics.get(topic)?.isCleared === true;
+  /**
+   * Whether the bridge has changed a topic's value since it has asked for it. If the remote has no value to send, its
+   * answer to the change would pass for the fetched one. So it must have had one, and must not have lost its values.
+   */
+  isChanged(topic: string): boolean {
+    const memory = this.topics.get(topic);
+    const hasValues = this.link?.terms.isResumed === true || this.broughtTo.size >= UNQUEUED_VALUES;
+    return memory?.change === 'cleared' || (memory?.change === 'set' && memory.isSet && hasValues);
   }
 
   private expectValues(): void {

@@ -7,7 +7,8 @@
 //    If the fetch may be partial, that proves nothing. A tree is then given back only if none of its values has come.
 //  - A value that was set here and has not reached the remote is *owed*. The remote's does not replace it.
 //  - What arrives after the acknowledgement may be the remote's answer to that value, and so replaces it. An older
-//    message that has waited behind the remote's send window looks the same, and then the two sides differ.
+//    message that has waited behind the remote's send window looks the same, and only an echo tells the two apart
+//    (incoming/crossings.ts). Without one, the two sides then differ.
 import { crc32 } from 'node:zlib';
 import type { LocalClient, LocalReceiver, LocalSubscription } from '../../../core/broker/broker.ts';
 import type { Publication } from '../../../core/mqtt/message.ts';
