@@ -39,6 +39,8 @@ export async function playWorkers(program: Program, seed: number): Promise<Worke
   const workers = places.map((where) => new Puller(where));
   const told = [`${workers.length} workers, ${keys}`];
   const excused = new Set<number>();
+  /** The oldest unread frame at each kill of a worker. */
+  const oldestUnread: number[] = [];
   let [sent, mayRepeat] = [0, false];
 
   const publish = (count: number, bytes: number): Promise<void> =>
@@ -48,6 +50,7 @@ export async function playWorkers(program: Program, seed: number): Promise<Worke
       Array.from({ length: count }, () => `${sent++}`.padEnd(bytes)),
     );
   const kill = async (worker: Puller): Promise<void> => {
+    oldestUnread.push(missing()[0]);
     if (hasSpool || dials) return worker.kill();
     // A gateway that ran meanwhile would fill the socket again.
     gateway.signal('SIGSTOP');
@@ -84,14 +87,27 @@ export async function playWorkers(program: Program, seed: number): Promise<Worke
     await poll(() => missing().length === 0, { patienceMs: 20_000, progress });
     const [lost, all] = [missing(), workers.flatMap(({ got }) => got)];
     const firsts = [...new Set(all)].filter((number) => !excused.has(number));
+    // Two closes on one frame look like its refusal, so the next may overtake it [exception 9].
+    const ordered = firsts.filter((number) => oldestUnread.indexOf(number) === oldestUnread.lastIndexOf(number));
     const faults = [
       lost.length > 0 && `${lost.length} of ${sent} are lost, from ${lost[0]}`,
       !mayRepeat && firsts.length < all.length && `${all.length - firsts.length} came twice`,
-      workers.length === 1 && firsts.some((number, i) => number < firsts[i - 1]) && 'the order is broken',
+      workers.length === 1 &&
+        ordered.some((number, i) => number < ordered[i - 1]) &&
+        `the order is broken: ${runsOf(all)}`,
     ];
     return { told, faults: faults.filter((fault) => fault !== false) };
   } finally {
     for (const worker of workers) worker.close();
     await gateway.remove();
   }
+}
+
+/** Such as "0-8 12 9-11". */
+function runsOf(numbers: readonly number[]): string {
+  const follows = (i: number): boolean => numbers[i] === numbers[i - 1] + 1;
+  return numbers
+    .map((number, i) => (!follows(i) ? ` ${number}` : follows(i + 1) ? '' : `-${number}`))
+    .join('')
+    .trim();
 }
