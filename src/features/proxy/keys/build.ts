@@ -91,7 +91,13 @@ function buildProxy(name: string, block: ProxyKeys, root: CheckedRoot, hasEnv: H
       match: route.match.conditions,
       source: sink.at(block.routes[i]),
     })),
-    map: block.map === null || map === null ? null : { ...map, values: mapEntries(block.map, sink) },
+    map: block.map &&
+      map && {
+        source: map.source,
+        ignoreCase: map.ignoreCase,
+        default: map.default,
+        values: mapEntries(block.map, sink),
+      },
     split,
     deny: deny.map((match) => match.conditions),
     allow: allow.map((match) => match.conditions),

@@ -40,7 +40,9 @@ export type MapEntry = MapTest & {
 };
 
 /** Values are in the order in which they decide. */
-export type ProxyMapConfig = Omit<NonNullable<ProxyKeys['map']>, 'values'> & { readonly values: readonly MapEntry[] };
+export type ProxyMapConfig = Omit<NonNullable<ProxyKeys['map']>, 'values' | 'hostnames'> & {
+  readonly values: readonly MapEntry[];
+};
 
 export type ProxyConfig = Omit<
   ProxyKeys,
