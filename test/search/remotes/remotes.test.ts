@@ -342,7 +342,7 @@ describe.each(MAKES)('retained values at $name', ({ make, copies }) => {
     };
 
     // Behind a full send window, the centre's message comes after the acknowledgement, like an answer to the box's.
-    // Only an echo tells the two apart.
+    // Only an echo tells the two apart, and that of NanoMQ can come after an answer.
     test.each([
       ['', '30', '25'],
       [', retain = true', '30', '25'],
@@ -357,7 +357,7 @@ describe.each(MAKES)('retained values at $name', ({ make, copies }) => {
           box.remote.publish(value(other));
         };
         await outage(box, meanwhile, endsSession);
-        const swaps = make.bit === 'takes' && !endsSession;
+        const swaps = (make.bit === 'takes' || make.bit === 'masks') && !endsSession;
         expect(pumps(box)).toEqual([(swaps ? other : own) || '-', own || '-']);
         expect(payloads(box.got.filter(({ topic }) => topic === 'down/pump'))).not.toContain('30');
         box.remote.publish(value('40'));

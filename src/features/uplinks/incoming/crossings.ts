@@ -1,5 +1,7 @@
 // A value of the gateway and one of the remote can cross on the line, so that each side ends up with the other's. A
 // remote that echoes shows their order: what it sends ahead of an echo is older than the value that is echoed.
+// That does not hold at NanoMQ, where an answer to the value can overtake its echo. So it is used only at remotes that
+// refuse the bridge bit, such as NATS, RabbitMQ and ActiveMQ.
 import { crc32 } from 'node:zlib';
 import { remember } from '../../../core/base/collections/bounded.ts';
 import type { Message, Publication } from '../../../core/mqtt/message.ts';

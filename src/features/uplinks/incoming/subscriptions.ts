@@ -196,7 +196,7 @@ export class Subscriptions implements LocalSide, ReturnPath {
     const wanted = this.ruleFor(topic) ?? (topic.includes('.') ? this.ruleFor(topic.replaceAll('.', '/')) : null);
     if (wanted === null && this.transparent?.wants(topic) !== true) return;
     if (this.echoes.isWatching) this.echoes.sent(message);
-    if (this.echoes.isWatching && message.retain) this.retainer.crossings.sent(message);
+    if (this.terms.echoes === 'expected' && message.retain) this.retainer.crossings.sent(message);
     if (message.retain) this.values.sent(topic, message.payloadEnd === message.payloadStart);
   }
 
