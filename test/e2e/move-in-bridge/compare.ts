@@ -37,8 +37,20 @@ function copies(sights: readonly Sight[], sight: Sight): number {
   return sights.filter((one) => textOf(one, true) === textOf(sight, true)).length;
 }
 
+/** Before MQTT 5, a remote's plain message removes the value that came from there, as every converted file says. */
+function isRemoved({ by, payload }: Sight, { file }: Trial, played: readonly Step[]): boolean {
+  const fives = file.lines.filter((line) => line === 'bridge_protocol_version mqttv50');
+  const remote = played.flatMap((step) => (step.do === 'publish' && typeof step.by === 'number' ? step : []));
+  const value = remote.find((step) => step.retain && step.payload === payload);
+  if (by !== 'newcomer' || fives.length === file.bridges.length || value === undefined) return false;
+  return remote
+    .slice(remote.indexOf(value))
+    .some((step) => !step.retain && step.by === value.by && step.topic === value.topic);
+}
+
 /** @param played the steps so far */
-async function differences(theirs: Site, ours: Site, { repeated }: Trial, played: readonly Step[]): Promise<string[]> {
+async function differences(theirs: Site, ours: Site, trial: Trial, played: readonly Step[]): Promise<string[]> {
+  const { repeated } = trial;
   await Promise.all([theirs.settle(), ours.settle()]);
   const reconnects = played.at(-1)?.do === 'reconnect';
   const { forwarded } = ours;
@@ -52,7 +64,9 @@ async function differences(theirs: Site, ours: Site, { repeated }: Trial, played
   // mosquitto queues the retained messages again at every attempt to connect, as every converted file says.
   const again = (sight: Sight): boolean => copies(ours.history, sight) > 0 || (reconnects && replaced(sight));
   const missing = (): Sight[] =>
-    surplus(theirs.sights, ours.sights).filter((sight) => !(repeats(sight) && again(sight)));
+    surplus(theirs.sights, ours.sights).filter(
+      (sight) => !(repeats(sight) && again(sight)) && !isRemoved(sight, trial, played),
+    );
   // Pings do not wait for a read from the gateway's disk.
   if (missing().length > 0) {
     await new Promise<void>((resolve) => {
