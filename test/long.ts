@@ -42,7 +42,7 @@ export const GATES: readonly string[] = [
   'test/faults/libsql.test.ts',
   'test/gateway/{books,pairs,queues,reloads,stored-state}.test.ts',
   'test/search/releases/{bursts,storms}.test.ts',
-  'test/search/remotes/remotes.test.ts',
+  'test/search/remotes/{remotes,values}.test.ts',
   'test/search/defaults/defaults.test.ts',
   // Rights.
   'test/gateway/identity.test.ts',

@@ -2,6 +2,7 @@
 // keeps its session through an outage and an upgrade.
 import { cpSync, rmSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { Site } from '../gateway/site.ts';
 import { TestClient } from '../harness/client.ts';
 import { tempFolder } from '../harness/folders.ts';
 import { testGateway } from '../harness/gateway.ts';
@@ -99,6 +100,27 @@ async function deviceAt(port: number): Promise<TestClient> {
   return device;
 }
 
+/** Takes the line down. Resolves once the remote has seen the end, and sends nothing more into the dead connection. */
+async function breakLine(line: UplinkLine): Promise<void> {
+  line.down = true;
+  const { made } = line;
+  await expect.poll(() => line.made).toBeGreaterThan(made + 2);
+}
+
+/** Resolves once the remote has the bridge's acknowledgements. They wait for a commit, as the first message does. */
+async function untilAcknowledged(edgePort: number, remotePort: number): Promise<void> {
+  for (let round = 0; round < 2; round++) await untilSubscribed(edgePort, remotePort);
+}
+
+function twoWay(tree: string, rule = ''): string {
+  const forwards = `forwards = [${UP}, { local_topic = "${tree}/#", stored = true }]`;
+  return `clientid = ${tree}, ${forwards}, subscription = [{ remote_topic = "${tree}/#", qos = 1, ${rule} }]`;
+}
+
+function workOn(topic: string): string {
+  return `bridges.nng.req.w { enable = true, req_url = "inproc://w", work = [{ local_topic = "${topic}" }] }`;
+}
+
 const released: Record<string, Promise<Program>> = {};
 afterAll(async () => {
   for (const program of Object.values(released)) (await program).remove();
@@ -162,10 +184,7 @@ for (const [column, { name, installed, version, hasQos2, start }] of PEERS.entri
       await untilSubscribed(edge.port, remote.port);
       const [far, near] = [await clientAt(remote.port), await clientAt(edge.port)];
       await near.subscribe('outage/#');
-      line.down = true;
-      // By then the remote has seen the end, and sends nothing more into the dead connection.
-      const { made } = line;
-      await expect.poll(() => line.made).toBeGreaterThan(made + 2);
+      await breakLine(line);
       for (const text of TEN) await far.publish('outage/a', text);
       line.down = false;
       await expect.poll(() => payloads(near)).toEqual(TEN);
@@ -175,14 +194,11 @@ for (const [column, { name, installed, version, hasQos2, start }] of PEERS.entri
     if (version === 4 && name !== 'aedes')
       test('a value that both sides change in an outage is the same afterwards, behind 300 commands', async () => {
         const line = await UplinkLine.to(remote.port);
-        const rules = `forwards = [${UP}, { local_topic = "both/#", stored = true }], subscription = [{ remote_topic = "both/#", qos = 1 }]`;
-        const edge = await gatewayOf(bridgeConf(line.port, `clientid = both, ${rules}`));
+        const edge = await gatewayOf(bridgeConf(line.port, twoWay('both')));
         await untilSubscribed(edge.port, remote.port);
         const [far, near] = [await clientAt(remote.port), await clientAt(edge.port)];
         await near.subscribe('both/#');
-        line.down = true;
-        const { made } = line;
-        await expect.poll(() => line.made).toBeGreaterThan(made + 2);
+        await breakLine(line);
         await near.publish('both/pump', '30', true);
         for (let n = 0; n < 300; n++) await far.publish('both/command', 'go');
         await far.publish('both/pump', '25', true);
@@ -192,7 +208,100 @@ for (const [column, { name, installed, version, hasQos2, start }] of PEERS.entri
         await far.publish('both/command', 'last');
         await expect.poll(() => payloads(near).at(-1)).toBe('last');
         await expect.poll(() => retainedAt(edge.port, 'both/#')).toEqual(['both/pump 30']);
-        expect(payloads(near).filter((text) => text === '30')).toEqual(['30']);
+        const pumped = () => near.messages.filter((text) => text.startsWith('both/pump')).at(-1);
+        await expect.poll(pumped).toBe('both/pump 30 1');
+      });
+
+    // The last keys are those that `convert` writes for a bridge of mosquitto.
+    const jobCases = [
+      { keys: '', rule: 'retain = false', commands: 0 },
+      { keys: '', rule: '', commands: 1 },
+      { keys: 'proto_ver = 4, clean_start = false', rule: 'stored = true', commands: 1 },
+    ];
+    if (name === 'nats' || name === 'mosquitto')
+      test.each(jobCases)(
+        'with $keys and the rule $rule, a retained job runs once through two reconnects and a restart',
+        async ({ keys, rule, commands }) => {
+          const topic = `job${rule.length}`;
+          const [line, far, box] = [await UplinkLine.to(remote.port), await clientAt(remote.port), new Site()];
+          onTestFinished(() => box.remove());
+          await far.publish(topic, 'install', true);
+          const rules = `forwards = [${UP}], subscription = [{ remote_topic = ${topic}, qos = 1, ${rule} }]`;
+          const more = `persistence.path = "{dir}/t.db", ${workOn(topic)}`;
+          await box.start(bridgeConf(line.port, `clientid = ${topic}, ${keys}\n${rules}`, more));
+          const taken = (): number => box.gateway.bridges.get('mqtt', 'up')?.remote?.fetching[0].forwarded ?? 0;
+          await expect.poll(taken).toBe(1);
+          for (const restarts of [false, false, true]) {
+            const count = taken() + commands;
+            for (let n = 0; n < commands; n++) await far.publish(topic, 'report');
+            await expect.poll(taken).toBe(count);
+            await untilAcknowledged(box.gateway.bound[0].port, remote.port);
+            if (restarts) await box.start();
+            else line.cut();
+            await expect.poll(taken).toBe(restarts ? 1 : count + 1);
+          }
+          expect(box.gateway.broker.queues.find('nng:req:w')?.depth).toBe(1 + 3 * commands);
+        },
+      );
+
+    // NanoMQ sends what a session has kept only after newer messages.
+    if (name !== 'nanomq')
+      test('if both sides set a value in an outage, local subscribers end on the one that stays', async () => {
+        const line = await UplinkLine.to(remote.port);
+        const edge = await gatewayOf(bridgeConf(line.port, twoWay('clash')));
+        await untilSubscribed(edge.port, remote.port);
+        const [far, near] = [await clientAt(remote.port), await clientAt(edge.port)];
+        await near.subscribe('clash/#');
+        await breakLine(line);
+        await near.publish('clash/pump', '30', true);
+        await far.publish('clash/pump', '25', true);
+        line.down = false;
+        await expect.poll(() => payloads(near)).toEqual(['30', '25', '30']);
+        for (const { port } of [edge, remote])
+          await expect.poll(() => retainedAt(port, 'clash/pump')).toEqual(['clash/pump 30']);
+      });
+
+    if (name === 'nats')
+      test('answers of QoS 0 to 100 retained requests stay, although they overtake the echoes', async () => {
+        const edge = await gatewayOf(bridgeConf(remote.port, twoWay('ask')));
+        await untilSubscribed(edge.port, remote.port);
+        const far: TestClient = await clientAt(remote.port, {
+          onPacket: (packet) => {
+            if (packet.cmd === 'publish' && String(packet.payload) === 'request')
+              far.send({ cmd: 'publish', topic: packet.topic, payload: 'answer', qos: 0, retain: true, dup: false });
+          },
+        });
+        await far.ask({ cmd: 'subscribe', messageId: far.newId(), subscriptions: [{ topic: 'ask/#', qos: 0 }] });
+        const near = await clientAt(edge.port);
+        const topics = Array.from({ length: 100 }, (_, n) => `ask/${n}`);
+        await Promise.all(topics.map((topic) => near.publish(topic, 'request', true)));
+        const counts = () => edge.gateway.bridges.list()[0].remote?.fetching[0];
+        await expect.poll(counts).toMatchObject({ forwarded: 100, dropped: { loop: 100 } });
+        expect((await retainedAt(edge.port, 'ask/#')).sort()).toEqual(topics.map((topic) => `${topic} answer`).sort());
+      });
+
+    if (name === 'rabbitmq')
+      test('with the preset, a box whose session has ended does not set a value back', async () => {
+        const line = await UplinkLine.to(remote.port);
+        const edge = await gatewayOf(bridgeConf(line.port, `preset = rabbitmq, ${twoWay('late', 'retain = true')}`));
+        await untilSubscribed(edge.port, remote.port);
+        const [far, near] = [await clientAt(remote.port), await clientAt(edge.port)];
+        await far.publish('late/pump', '1400', true);
+        await expect.poll(() => retainedAt(edge.port, 'late/#')).toEqual(['late/pump 1400']);
+        await breakLine(line);
+        const ender = new TestClient(remote.port, { version: 4 });
+        await ender.connect('late');
+        await ender.end();
+        await far.publish('late/pump', '900', true);
+        await far.subscribe('late/#');
+        // The bridge sends this one twice: from its queue, and with all stored values.
+        await near.publish('late/own', 'x', true);
+        line.down = false;
+        await expect.poll(() => payloads(far).filter((text) => text === 'x').length).toBe(2);
+        await untilSubscribed(edge.port, remote.port);
+        await far.ping();
+        expect(payloads(far)).toEqual(['x', 'x']);
+        await expect.poll(() => retainedAt(remote.port, 'late/pump')).toEqual(['late/pump 900']);
       });
 
     for (const [commit, keys] of sampled(Object.entries(RELEASES), 3, column))
@@ -308,6 +417,44 @@ describe.skipIf(!hasMosquitto)(hasMosquitto ? 'at mosquitto' : 'at mosquitto (sk
     await expect.poll(() => near.messages.at(-1)).toBe('set/z/z on 0');
     expect(near.messages).toEqual(['a on 1', 'a on 1', 'set/b on 1', 'set/b on 1', 'set/z/z on 0']);
   });
+
+  test('a state that changes while the bridge is switched off reaches the centre', async () => {
+    const [remote, box] = [await mosquitto(), new Site()];
+    onTestFinished(() => box.remove());
+    const conf = (enable: boolean): string => bridgeConf(remote.port, `enable = ${enable}, ${twoWay('off')}`);
+    await box.start(conf(true));
+    const { port } = box.gateway.bound[0];
+    const near = await clientAt(port);
+    await near.publish('off/door', 'open', true);
+    await expect.poll(() => retainedAt(remote.port, 'off/#')).toEqual(['off/door open']);
+    await box.reload(conf(false));
+    await near.publish('off/door', 'shut', true);
+    await box.reload(conf(true));
+    await expect.poll(() => retainedAt(remote.port, 'off/#')).toEqual(['off/door shut']);
+    expect(await retainedAt(port, 'off/#')).toEqual(['off/door shut']);
+  });
+
+  for (const commit of sampled(['c3a1efee', '04f70c70'], 2))
+    test.skipIf(!hasCommit(commit))(`the values and notes in the store of ${commit} still hold`, async () => {
+      const remote = await mosquitto();
+      const [line, far] = [await UplinkLine.to(remote.port), await clientAt(remote.port)];
+      await far.publish('kept/job', 'install', true);
+      await far.publish('kept/pump', '20', true);
+      const more = `persistence.path = "${tempFolder()}/t.db", ${workOn('kept/job')}`;
+      const conf = bridgeConf(line.port, twoWay('kept'), more);
+      const old = await run(await (released[commit] ??= checkOut(commit)), conf);
+      await expect.poll(async () => (await retainedAt(old.port, 'kept/#')).length).toBe(2);
+      await untilAcknowledged(old.port, remote.port);
+      await breakLine(line);
+      await (await clientAt(old.port)).publish('kept/pump', '30', true);
+      await old.stop();
+      line.down = false;
+      const edge = await gatewayOf(conf);
+      await expect.poll(() => edge.gateway.bridges.get('mqtt', 'up')?.remote?.fetching[0].forwarded).toBeGreaterThan(0);
+      for (const { port } of [remote, edge])
+        await expect.poll(() => retainedAt(port, 'kept/pump')).toEqual(['kept/pump 30']);
+      expect(edge.gateway.broker.queues.find('nng:req:w')?.depth).toBe(1);
+    });
 
   test('a setpoint that changes at QoS 0 during an outage is fetched, although the session is kept', async () => {
     const remote = await mosquitto();

@@ -9,6 +9,7 @@ import type { RestoredSession } from '../../core/store/store.ts';
 import { forgetNotes } from './line/notes.ts';
 import { RemoteSession } from './line/session.ts';
 import type { MqttParts } from './options.ts';
+import { OffTime } from './outgoing/off-time.ts';
 
 export interface MqttBridgesOptions extends MqttParts {
   readonly queues: QueueSet;
@@ -35,6 +36,7 @@ export class MqttBridges implements MqttWorkers {
       const configured = names.includes(bridge);
       log(configured ? 'info' : 'warn', 'MQB-SPOOL', { bridge, messages: length, kept: true, configured });
     }
+    for (const name of names) new OffTime(options.broker, PREFIX + name).begin();
     for (const restored of options.sessions) {
       const key = restored.session.clientId;
       const name = key.slice(BRIDGE_SESSION.length);

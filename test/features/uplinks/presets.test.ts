@@ -4,7 +4,7 @@ import { DISCONNECT } from '../../../src/core/mqtt/packet-type.ts';
 import { connectPacket } from '../../../src/features/uplinks/line/connect.ts';
 import { remoteNotification } from '../../../src/features/uplinks/line/notifications.ts';
 import { credentialsOf, dialectOf } from '../../../src/features/uplinks/line/presets.ts';
-import { config, problems } from '../../harness/config-files.ts';
+import { config, problems, warnings } from '../../harness/config-files.ts';
 import { MqttBench, mqttForward, mqttOptions, PUBACK } from '../../harness/mqtt-remote.ts';
 
 const KEY = 'MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY=';
@@ -13,6 +13,18 @@ const HUB = { preset: 'azure-iot-hub', sas: { key: KEY, policy: null, lifetimeMs
 test('a preset supplies defaults, and keys that are set take precedence', () => {
   const [bridge] = config('bridges.mqtt.a { preset = aws-iot, server = "mqtts://h", proto_ver = 4 }').bridges.mqtt;
   expect(bridge).toMatchObject({ protoVer: 4, maxQos: 1, maxPacketSize: 131_072, maxMessageRate: 90 });
+});
+
+test.each([
+  ['rabbitmq', 'set/#', true, 1],
+  ['rabbitmq', 'set/+/pump', true, 1],
+  ['rabbitmq', 'set/pump', true, 0],
+  ['rabbitmq', 'set/#', false, 0],
+  ['nats', 'set/#', true, 0],
+])('with preset = %s, a rule for %s with retain = %s gets %i warnings', (preset, filter, retain, count) => {
+  const rule = `{ remote_topic = "${filter}", qos = 1, retain = ${retain} }`;
+  const found = warnings(`bridges.mqtt.a { server = "mqtts://h", preset = ${preset}, subscription = [${rule}] }`);
+  expect(found).toEqual(Array(count).fill(expect.stringMatching(/remote_topic: RabbitMQ sends no retained value/)));
 });
 
 function bridgeWith(keys: string) {

@@ -1,7 +1,7 @@
 // A whole gateway with one bridge to the remote of remote.ts, and a device, on the fake clock.
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { LocalClient } from '../../../src/core/broker/broker.ts';
+import type { LocalClient, LocalSubscription } from '../../../src/core/broker/broker.ts';
 import type { Gateway } from '../../../src/gateway/gateway.ts';
 import { FakeClock } from '../../harness/clock.ts';
 import { tempFolder } from '../../harness/folders.ts';
@@ -24,7 +24,11 @@ export class Box {
   readonly got: Sent[] = [];
   readonly log: { id: string; fields?: object }[] = [];
   declare gateway: Gateway;
+  declare private subscription: LocalSubscription;
   declare private device: LocalClient;
+  /** By topic: the payload that the same subscriber has got last, from any source. */
+  private readonly last = new Map<string, string>();
+  declare private file: BoxFile;
   private readonly folder = tempFolder();
   private readonly disk = new Disk();
   private readonly build: Build;
@@ -48,13 +52,18 @@ export class Box {
     return new Box(this.clock, this.remote, this.build).live(file, story);
   }
 
-  private async live<T>(file: BoxFile, story: (box: Box) => Promise<T>): Promise<T> {
+  private write(file: BoxFile): void {
     const bridge = `server = "mqtt-tcp://127.0.0.1:${this.remote.port}"\n${file.keys}`;
     const store = file.stores ? 'persistence.path = t.db' : '';
+    this.file = file;
     writeFileSync(
       join(this.folder, 'c.conf'),
       `listeners.tcp.bind = "127.0.0.1:0"\n${store}\nbridges.mqtt.up {\n${bridge}\n}`,
     );
+  }
+
+  private async live<T>(file: BoxFile, story: (box: Box) => Promise<T>): Promise<T> {
+    this.write(file);
     try {
       return await story(this);
     } finally {
@@ -73,22 +82,46 @@ export class Box {
     this.device = gateway.broker.attach({ clientId: 'd', username: null, kind: 'api', bridge: null, trusted: true });
     const receive: Parameters<LocalClient['subscribe']>[0]['receiver']['receive'] = (one) => {
       const unit = one.properties?.userProperties?.find(([name]) => name === 'unit')?.[1];
+      this.last.set(one.topic, text(one.payload()));
       if (one.origin.kind === 'bridge')
         this.got.push({ topic: one.topic, payload: text(one.payload()), qos: one.qos, unit });
     };
-    this.device.subscribe({ topicFilter: '#', qos: 2, retainHandling: 2, receiver: { receive } });
+    this.subscription = { topicFilter: '#', qos: 2, retainHandling: 2, receiver: { receive } };
+    this.device.subscribe(this.subscription);
   }
 
-  async stop(deadlineMs = 5000): Promise<void> {
+  /** Ends the subscription of the device, until the next start. */
+  unsubscribe(): void {
+    this.device.unsubscribe(this.subscription);
+  }
+
+  stop(deadlineMs = 5000): Promise<void> {
+    return this.runUntilEnd(this.gateway.stop(deadlineMs));
+  }
+
+  private async runUntilEnd(work: Promise<unknown>): Promise<void> {
     let isOver = false;
-    const stopped = this.gateway.stop(deadlineMs).finally(() => (isOver = true));
+    const ended = work.finally(() => (isOver = true));
     while (!isOver) await this.run(STEP_MS);
-    await stopped;
+    await ended;
   }
 
-  async restart(): Promise<void> {
+  /** @param keys those of the bridge from now on */
+  async restart(keys = this.file.keys): Promise<void> {
     await this.stop();
+    this.write({ ...this.file, keys });
     await this.start();
+  }
+
+  /** The store gets no further write from this run. */
+  cutPower(): void {
+    this.disk.cut();
+  }
+
+  /** Changes the keys of the bridge while the gateway runs. */
+  async reload(keys: string): Promise<void> {
+    this.write({ ...this.file, keys });
+    await this.runUntilEnd(this.gateway.reload());
   }
 
   /** Makes the store one of a release that kept no notes on its remote. */
@@ -124,6 +157,11 @@ export class Box {
   get isIdle(): boolean {
     const { state, remote } = this.status;
     return state === 'connected' && remote?.queued === 0;
+  }
+
+  /** What a subscriber has got last on these topics, as "topic payload". An empty message leaves its topic out. */
+  lastOn(topics: readonly string[]): string[] {
+    return topics.flatMap((topic) => (this.last.get(topic) ? `${topic} ${this.last.get(topic)}` : [])).sort();
   }
 
   /** The retained values here and at the remote, as "topic payload". */

@@ -1,5 +1,5 @@
 // Plays a drawn story twice, with and without a backlog on a slow line. The same messages must arrive on both sides,
-// with the same properties, and leave the same retained values.
+// with the same properties, and leave the same retained values. Local subscribers must have got those values last.
 import { isDeepStrictEqual } from 'node:util';
 import { Random } from '../../harness/random.ts';
 import { Box, type BoxFile } from './box.ts';
@@ -88,6 +88,10 @@ function play({ make, file, backlog, events }: LoadStory, isLoaded: boolean) {
     await box.run(15_000);
     const readings = remote.got.filter(({ topic }) => topic === 'up/reading');
     const queue = box.gateway.broker.queues?.find('mqtt:up');
+    const states = stateTopics(events, file.keys.includes('subscription'));
+    const retained = box.values.centre.filter((value) => states.includes(value.split(' ')[0]));
+    const last = box.lastOn(states);
+    const stale = isDeepStrictEqual(last, retained) ? [] : [`subscribers end on ${last}, the centre on ${retained}`];
     return {
       connects: box.status.remote?.connects,
       centre: byTopic(remote.got.filter(({ topic }) => topic !== 'up/reading')),
@@ -95,9 +99,16 @@ function play({ make, file, backlog, events }: LoadStory, isLoaded: boolean) {
       values: box.values,
       kept: (queue?.depth ?? 0) + (queue?.deadLetters?.length ?? 0),
       hasAllReadings: readings.length === sent && readings.every(({ payload }, n) => payload === String(n)),
-      breaches: [...new Set(remote.breaches)],
+      breaches: [...new Set(remote.breaches), ...stale],
     };
   });
+}
+
+/** The topics that cross the bridge, and on which every message is retained. */
+function stateTopics(events: LoadStory['events'], subscribes: boolean): string[] {
+  const messages = [...events.values()].filter(({ isLocal }) => isLocal || subscribes).map(({ message }) => message);
+  const topics = new Set(messages.map(({ topic }) => topic));
+  return [...topics].filter((topic) => messages.every((message) => message.topic !== topic || message.retain));
 }
 
 function byTopic(messages: readonly Sent[]): Record<string, string> {

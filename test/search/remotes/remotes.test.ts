@@ -1,35 +1,14 @@
 // What an MQTT bridge delivers, at remotes of several makes: drawn stories, and cases whose figures matter.
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { Random } from '../../harness/random.ts';
 import { rounds } from '../../harness/rounds.ts';
-import { Box } from './box.ts';
+import type { Box } from './box.ts';
 import { judgeLoad } from './load.ts';
 import { judgePicky } from './picky.ts';
-import { ACTIVEMQ, type Make, MOSQUITTO, ModelRemote, NANOMQ_OLD, NATS, RABBITMQ, type Sent } from './remote.ts';
-
-const FIRST = Number(process.env.SEED ?? 1);
-const seeds = (count: number): number[] => Array.from({ length: count }, (_, i) => FIRST + i);
-const UP = 'clientid = box, forwards = [{ local_topic = "up/#" }]';
-const DOWN = 'subscription = [{ remote_topic = "down/#", qos = 1 }]';
-const BOTH = `clientid = box, forwards = [{ local_topic = "down/#", stored = true }], ${DOWN}`;
-
-/** The pauses between logins are drawn. */
-function seedPauses(seed: number): void {
-  const random = new Random(seed);
-  vi.spyOn(Math, 'random').mockImplementation(() => random.next() / 2 ** 32);
-}
+import { ACTIVEMQ, MOSQUITTO, ModelRemote, NANOMQ_OLD, NATS, RABBITMQ, type Sent } from './remote.ts';
+import { BOTH, DOWN, FIRST, outage, payloads, plain, seedPauses, seeds, started, UP, value } from './stories.ts';
 
 beforeEach(() => seedPauses(FIRST));
 afterEach(() => vi.restoreAllMocks());
-
-function started(make: Make, keys: string, story: (box: Box) => Promise<void>, stores = true): Promise<void> {
-  return Box.play(make, { keys, stores }, async (box) => {
-    await box.start();
-    await box.until(() => box.isIdle, 60_000);
-    await box.run(2000);
-    await story(box);
-  });
-}
 
 async function stream(box: Box, seconds: number, more: Partial<Sent> = {}): Promise<void> {
   for (let tenth = 0; tenth < seconds * 10; tenth++) {
@@ -39,7 +18,6 @@ async function stream(box: Box, seconds: number, more: Partial<Sent> = {}): Prom
 }
 
 const versions = ({ remote }: Box): unknown[] => remote.logins.map(({ protocolVersion }) => protocolVersion);
-const payloads = (messages: readonly Sent[]): string[] => messages.map(({ payload }) => payload);
 const faults = ({ gateway }: Box): string => JSON.stringify(gateway.faults());
 
 describe('load changes only the speed', () => {
@@ -220,19 +198,6 @@ describe('a default never costs the connection', () => {
     }));
 });
 
-const value = (payload: string, topic = 'down/pump'): Sent => ({ topic, payload, qos: 1, retain: true });
-const plain = (payload: string, topic = 'down/pump'): Sent => ({ topic, payload, qos: 1 });
-
-async function outage(box: Box, meanwhile: () => void, endsSession: boolean, thenMs = 10_000): Promise<void> {
-  box.remote.refusal = 'closes';
-  box.remote.cut();
-  await box.run(500);
-  if (endsSession) box.remote.sessions.clear();
-  meanwhile();
-  box.remote.refusal = null;
-  await box.run(thenMs);
-}
-
 /** What the box retains after each of COPY_STEPS; "-" is nothing. */
 const COPY_STEPS = [plain('reboot'), value('manual'), value(''), value('auto'), plain('')];
 const STRIPPED = 'reboot manual - auto -';
@@ -359,7 +324,7 @@ describe.each(MAKES)('retained values at $name', ({ make, copies }) => {
         await outage(box, meanwhile, endsSession);
         const swaps = (make.bit === 'takes' || make.bit === 'masks') && !endsSession;
         expect(pumps(box)).toEqual([(swaps ? other : own) || '-', own || '-']);
-        expect(payloads(box.got.filter(({ topic }) => topic === 'down/pump'))).not.toContain('30');
+        expect(box.lastOn(['down/pump'])).toEqual(box.values.box.filter((one) => one.startsWith('down/pump')));
         box.remote.publish(value('40'));
         await box.run(500);
         expect(pumps(box)).toEqual(['40', '40']);

@@ -37,7 +37,7 @@ describe('tidegate init', () => {
 
   it.each([
     ['nats', { 'set/#': false, 'setpoint/#': true }],
-    ['rabbitmq', { 'set/#': false, 'setpoint/#': true }],
+    ['rabbitmq', { 'set/#': false, 'setpoint/pump': true }],
     ['azure-iot-hub', { 'set/cloud': false }],
   ])('%s, which uses MQTT 3.1.1, retains setpoints and no command', async (kind, retained) => {
     const file = path.join(folder, `retains-${kind}.conf`);

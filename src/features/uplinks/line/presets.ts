@@ -15,6 +15,8 @@ export interface RemoteDialect {
   readonly failureCodes: boolean;
   /** Whether rights are bound to the client id, so that a connection test must use the bridge's own. */
   readonly boundId: boolean;
+  /** Whether a filter with a wildcard fetches retained values. If not, a fetch does not show which are missing. */
+  readonly fetchesTrees: boolean;
   /** The least time between two SUBSCRIBE or UNSUBSCRIBE packets. */
   readonly subscribeIntervalMs: number;
   /** The most bytes of PUBLISH packets that may be unacknowledged. */
@@ -29,6 +31,7 @@ const STANDARD: RemoteDialect = {
   bridgeBit: true,
   failureCodes: true,
   boundId: false,
+  fetchesTrees: true,
   subscribeIntervalMs: 0,
   maxInflightBytes: Number.POSITIVE_INFINITY,
   topic: (mapped) => mapped,
@@ -61,7 +64,7 @@ const DIALECTS: Readonly<Record<MqttBridgeOptions['preset'], RemoteDialect>> = {
     subscribeIntervalMs: 240,
     maxInflightBytes: 64_000,
   },
-  rabbitmq: PLAIN,
+  rabbitmq: { ...PLAIN, fetchesTrees: false },
   nats: { ...PLAIN, objection: (topic) => topicObjection('nats', topic) },
 };
 

@@ -37,8 +37,9 @@ import type { MqttBridgeOptions, MqttForward, MqttParts } from '../options.ts';
 import { forResponder, type ReturnPath } from '../responses.ts';
 import { TopicMapper } from '../topic.ts';
 import type { BridgeSender, Obstacle } from './bridge-sender.ts';
+import { OffTime } from './off-time.ts';
 import { type LineUse, Overload } from './overload.ts';
-import { type FetchedValues, OwnValues } from './own-values.ts';
+import { type FetchedValues, OwnValues, waitsForFetch } from './own-values.ts';
 import type { RemoteSender } from './sender.ts';
 
 /** What a rule does to a message unless it says otherwise. */
@@ -191,6 +192,7 @@ export class Forwards implements GuardUser, ReturnPath {
   readonly queue: Queue;
   readonly overload: Overload;
   readonly values: OwnValues;
+  readonly offTime: OffTime;
   private options: MqttBridgeOptions;
   private readonly parts: MqttParts;
   private readonly warn: Log;
@@ -224,6 +226,7 @@ export class Forwards implements GuardUser, ReturnPath {
     this.queue = queue;
     this.overload = new Overload(queue, parts.clock);
     this.values = new OwnValues(new RemoteNotes(parts.broker.tables, 'owed', queue.name));
+    this.offTime = new OffTime(parts.broker, queue.name);
     this.trail = trail;
     this.host = host;
     this.labels = { bridge: options.name, type: 'mqtt' };
@@ -256,6 +259,9 @@ export class Forwards implements GuardUser, ReturnPath {
     });
     this.queue.prioritize({ list, rulesOf: (...entry) => this.rulesOf(...entry).map(({ index }) => list[index]) });
     for (const { subscription } of this.rules) if (subscription.topicFilter !== '') client?.subscribe(subscription);
+    const twoWay = this.rules.filter(waitsForFetch).map(({ subscription }) => subscription.topicFilter);
+    for (const { topic, payload } of this.offTime.end(twoWay))
+      this.values.delayed(topic, payload, this.parts.clock.steady());
     if (client === null || !this.values.isSending) return;
     this.values.restart(false);
     this.sendValues(client);
@@ -271,6 +277,11 @@ export class Forwards implements GuardUser, ReturnPath {
     const fetched = this.host.subscriptions.values;
     this.values.send(this.rules, client, fetched);
     if (fetched.isComplete && this.queue.length === 0) this.values.caughtUp();
+  }
+
+  /** Whether a rule sends this topic to a tree that the bridge also reads. */
+  goesBothWays(localTopic: string): boolean {
+    return this.rules.some(({ readTree, mapper }) => readTree !== null && mapper.matches(localTopic));
   }
 
   // ---- into the queue
@@ -309,7 +320,7 @@ export class Forwards implements GuardUser, ReturnPath {
     const unwanted = this.unwanted(rule, publication, qos);
     const comesLater = unwanted === null || (unwanted === 'away' && rule.options.stored === true);
     if (publication.retain && rule.readTree !== null && comesLater)
-      this.values.delayed(publication, this.parts.clock.steady());
+      this.values.delayed(topic, publication.payload(), this.parts.clock.steady());
     if (unwanted !== null) {
       this.drop(rule, unwanted, topic, origin);
       return;
