@@ -50,6 +50,8 @@ const KINDS: ReadonlyMap<MsgId, EventKind> = new Map<MsgId, EventKind>([
   ['GW-STALLED', 'alarm'],
   ['GW-NOTHING-TAKEN', 'alarm'],
   ['GW-MOVING', 'alarm'],
+  ['GW-PEERS-UNWELL', 'alarm'],
+  ['GW-PEERS-WELL', 'alarm'],
   ['STO-DAMAGED', 'alarm'],
   ['STO-ROWS', 'alarm'],
   ['STO-FULL', 'alarm'],

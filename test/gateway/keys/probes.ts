@@ -43,6 +43,7 @@ export const UNPROBED: readonly (readonly [RegExp, string])[] = [
     'frames then have times, which differ between runs; replaces the rule, as payload does',
   ],
   [/\.(dead_letters|response_filter|subscription\.\[\]\.stored)$/, 'needs a peer that does more than these'],
+  [/\.min_peers$/, 'shows only in the health, after half a minute: test/gateway/stalls/peers.test.ts reloads it'],
   [/^topics\.unpack_max_size/, 'needs a batch: see test/core/broker/admission/unpacker.test.ts'],
   [/^proxy\.\*\.(?!limit_|max_connections|enable)/, 'the rules are built again for the next client; only counts stay'],
   [

@@ -60,13 +60,15 @@ export async function bridgeOf(kind: Kind, more = '', address = '10.0.0.2') {
   return {
     rig,
     reload,
-    async join(): Promise<PlacedPeer> {
+    /** @param deadly a worker answers nothing more once it has got this text */
+    async join(deadly?: string): Promise<PlacedPeer> {
       const peer = peers[peers.push(new PlacedPeer()) - 1];
       const accept = (connection: Connection): void => {
         peer.reboot = () => connection.destroy(true);
         connection.onData((bytes) => {
           // A request is its own reply.
-          if (kind === 'req' && peer.text !== '') connection.write(Buffer.from(bytes), () => {});
+          const isDead = deadly !== undefined && (peer.text + bytes.toString('latin1')).includes(deadly);
+          if (kind === 'req' && peer.text !== '' && !isDead) connection.write(Buffer.from(bytes), () => {});
           peer.text += bytes.toString('latin1');
         });
         connection.write(Buffer.from(KINDS[kind][0], 'hex'), () => {});

@@ -17,6 +17,8 @@ export const MESSAGES = {
   'GW-STALLED': 'messages wait for a part, and none has moved for 30 seconds or its own timeout',
   'GW-CLOSED-FIRST': 'closed before the peer did, so it may not have read everything: the time for the stop ran out',
   'GW-NOTHING-TAKEN': 'a peer has taken nothing for 30 seconds; it hangs or is slow',
+  'GW-PEERS-UNWELL': 'a bridge has fewer peers than min_peers, or its workers keep crashing',
+  'GW-PEERS-WELL': 'a bridge has enough peers again, and its workers have stopped crashing',
   'GW-MOVING': 'the messages of a part move again',
   'GW-SIGNAL': 'signal received; it needs no action',
   'GW-NOTIFY': 'systemd cannot be notified',

@@ -23,6 +23,8 @@ const LONGEST_REST = 8;
 const TRIAL_JOBS = 2;
 /** Requests that have timed out and whose reply is still awaited, for each worker. */
 const MOST_OVERDUE = 4096;
+/** A worker that has run this long is not in a crash loop, so an update that ends it counts for nothing. */
+const STEADY_MS = 30_000;
 const WARN_EVERY_MS = 1000;
 
 export interface WorkerEvents {
@@ -127,6 +129,9 @@ function isReplying({ stalls, pipe }: Worker): boolean {
 }
 
 export class WorkerPool {
+  /** Workers that have left soon after they came, with a job unanswered. A job that is tried again counts once. */
+  crashCount = 0;
+  private readonly countedJobs = new WeakSet<Entry>();
   private readonly queueName: string;
   private readonly dispatcher: Dispatcher;
   private readonly parts: BridgeParts;
@@ -204,6 +209,9 @@ export class WorkerPool {
     this.workers = this.workers.filter((one) => one !== worker);
     worker.closeAll();
     if (first === undefined) return;
+    const { entry } = first.delivery;
+    if (this.parts.clock.mono() - worker.upMs < STEADY_MS && !this.countedJobs.has(entry)) this.crashCount++;
+    this.countedJobs.add(entry);
     this.logResend(worker, deliveries.length, 'the worker disconnected');
     if (deliveries.length > 1 || !first.alone || !this.hasStayed(worker))
       this.dispatcher.interrupted(deliveries, false);

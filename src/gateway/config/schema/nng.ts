@@ -237,6 +237,16 @@ const TLS = {
   ciphers: TLS_SERVER.ciphers,
 };
 
+function minPeers(max: number): Key<number> {
+  return int({
+    default: 0,
+    max,
+    text: 'Number of peers that the bridge expects. With fewer for 30 s, the gateway is degraded.',
+    when: is('driver', 'native'),
+    access: HARMLESS,
+  });
+}
+
 const NNG_COMMON = {
   enable: flag({
     default: null,
@@ -281,6 +291,7 @@ const NNG_COMMON = {
     when: ALWAYS,
     access: HARMLESS,
   }),
+  min_peers: minPeers(10_000),
   proxy_url: only([isNot('mode', 'listen'), hasScheme('tcp', 'tls+tcp', 'ws', 'wss')], PROXY_URL),
   ipc_mode: text({
     default: null,
@@ -422,6 +433,7 @@ export const NNG_PAIR = withPreset(
   block(
     {
       ...NNG_COMMON,
+      min_peers: minPeers(1),
       pair_url: urls('pair'),
       protocol: word(['pair0', 'pair1'], {
         default: 'pair0',

@@ -15,6 +15,8 @@ export const BRIDGE_KEYS: Readonly<Record<string, string>> = {
   'Largest frame accepted; a peer that announces a larger one is disconnected. 0 = no limit.':
     '接受的最大帧；声明更大帧的对端会被断开。0 = 不限。',
   'Longest delay between two attempts to connect or listen.': '两次连接或监听尝试之间的最长延迟。',
+  'Number of peers that the bridge expects. With fewer for 30 s, the gateway is degraded.':
+    '桥接预期的对端数量。少于此数达 30 秒时，网关进入降级状态。',
   'Permissions of ipc sockets, octal.': 'ipc 套接字的权限，八进制。',
   'Group of ipc sockets, a name or number. Its members may connect, unless ipc_mode says otherwise.':
     'ipc 套接字的组，名称或编号。除非 ipc_mode 另有规定，组内成员都可以连接。',
