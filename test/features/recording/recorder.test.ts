@@ -2,6 +2,8 @@
 import { expect, test } from 'vitest';
 import { Ledger } from '../../../src/core/base/flow/ledger.ts';
 import { Metrics } from '../../../src/core/base/metrics.ts';
+import { type ArrivalTime, givenTime, UNKNOWN_TIME } from '../../../src/core/mqtt/arrival-time.ts';
+import { withTime } from '../../../src/core/mqtt/time-property.ts';
 import type { Archive, Written } from '../../../src/features/recording/protocol.ts';
 import { Recorder } from '../../../src/features/recording/recorder.ts';
 import { openRoom, type Room, settled } from '../../core/broker/room.ts';
@@ -11,12 +13,14 @@ class StandIn implements Archive {
   broken = false;
   readonly topics: string[] = [];
   readonly payloads: string[] = [];
+  readonly times: number[] = [];
 
   async write(written: Written): Promise<void> {
     if (this.broken) throw new Error('disk full');
     if (written.what !== 'messages') throw new Error('messages expected');
     const { topics, ends, payloads } = written.batch;
     this.topics.push(...topics);
+    this.times.push(...written.batch.times);
     let start = 0;
     for (const end of ends) {
       this.payloads.push(Buffer.from(payloads.subarray(start, end)).toString());
@@ -127,5 +131,22 @@ test('a message larger than the bound is recorded when nothing else waits', asyn
   expect(archive.payloads.map(({ length }) => length)).toEqual([17 << 20, 5]);
   expect(recorder.missedMessages).toBe(0);
   await recorder.stop(1000);
+  await room.stop();
+});
+
+test('a message is recorded with its own time, unless that is unknown or cannot be right', async () => {
+  const { room, archive, recorder } = await place();
+  const { broker, clock } = room;
+  recorder.record(['#']);
+  const client = broker.attach({ clientId: 'w', username: null, kind: 'api', bridge: null, trusted: true });
+  const publish = (arrived: ArrivalTime | null, propertyMs: number | null = null) =>
+    client.publish('t', Buffer.of(1), 0, 1, 0, false, withTime(null, propertyMs), 0, false, arrived);
+  const [input, inputMs] = [broker.times.now(), clock.now()];
+  clock.advance(700);
+  publish(input);
+  publish(null, inputMs - 60_000);
+  for (const time of [null, UNKNOWN_TIME, givenTime(5), givenTime(inputMs + 60_000)]) publish(time);
+  await recorder.stop(1000);
+  expect(archive.times.map((timeMs) => timeMs - inputMs)).toEqual([0, -60_000, 700, 700, 700, 700]);
   await room.stop();
 });

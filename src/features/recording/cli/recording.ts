@@ -26,6 +26,7 @@ import {
 import type { RecordedMessageJson, RecordedTopicJson } from '../routes/recordings.ts';
 import type { ReplayJson } from '../routes/replays.ts';
 import { replayFile } from './replay-file.ts';
+import { warnOfTimedRules } from './timed-rules.ts';
 
 async function status(work: Work): Promise<void> {
   const { data: now } = await work.call('GET /recording');
@@ -91,11 +92,10 @@ const REPLAYS: readonly Column<ReplayJson>[] = [
 type ReplayOptions = InputOf<'POST /recording/replays'>['body'] & { readonly file?: string };
 
 async function replay(work: Work, { file, ...options }: ReplayOptions, [topic]: readonly string[]): Promise<void> {
-  if (file !== undefined) {
-    const { prefix = 'replay/', speed = 1, retain = false } = options;
-    return replayFile(work, { file, filter: topic || null, prefix, speed, retain });
-  }
-  if (!topic) throw new GatewayError('CLI-USAGE', 'a topic filter or --file is required');
+  if (file === undefined && !topic) throw new GatewayError('CLI-USAGE', 'a topic filter or --file is required');
+  const { prefix = 'replay/', speed = 1, retain = false } = options;
+  await warnOfTimedRules(work, prefix, speed);
+  if (file !== undefined) return replayFile(work, { file, filter: topic || null, prefix, speed, retain });
   const { data } = await work.call('POST /recording/replays', { body: { ...options, topic } });
   const first = await work.call('GET /recording/messages', { topic, from: `${data.from}`, to: `${data.to}`, limit: 1 });
   if (first.data.length === 0) {

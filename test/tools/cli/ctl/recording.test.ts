@@ -209,3 +209,22 @@ test('the recipe for the seconds around an alarm uploads every picture, also ove
   onTestFinished(() => hub.stop());
   await untilCount(() => hub.gateway.metrics.value('tidegate_publish_received_total'), 100);
 });
+
+test('a replay names the rules that it reaches and that will not act as they did on the site', async () => {
+  const laptop = await testGateway(`listeners.tcp.bind = "127.0.0.1:0", http_server.port = 0
+    rules.samples { from = ["meter/+"], every = 1s, hold = 0, to = "now/site" }
+    rules.minute { from = ["meter/+"], window = ["00:00", "12:00"], to = "half/{1}" }
+    rules.open { from = ["door/+"], where = "payload != 'closed'", for = 5m, to = "alarm/{1}" }
+    rules.plain { from = ["replay/meter/+"], throttle = 0s, to = "copy/{1}/power" }
+    rules.slow { from = ["copy/+/+"], throttle = 1s, to = "slow/{1}" }
+    rules.silent { from = ["slow/#"], silent_for = 1m, to = "silent/{1}" }
+    rules.off { enable = false, from = ["meter/+"], window = 1m, to = "off/{1}" }`);
+  onTestFinished(() => laptop.stop());
+  const file = path.join(tempFolder({ 'day.jsonl': '{"topic":"meter/a","payload":"1"}\n' }), 'day.jsonl');
+  const named = async (...words: string[]): Promise<string[]> =>
+    (await ctlOf(laptop, ['recording', 'replay', '--file', file, ...words])).match(/(?<=^warning: rules\.)\w+/gm) ?? [];
+  expect(await named('--prefix', '', '--speed', '50')).toEqual(['samples', 'minute', 'open', 'slow', 'silent']);
+  expect(await named('--prefix', '')).toEqual(['minute']);
+  expect(await named('--speed', '0')).toEqual(['slow', 'silent']);
+  expect(await named('--prefix', 'other/', '--speed', '0')).toEqual([]);
+});
