@@ -9,8 +9,9 @@ export const LIST = '.npmignore';
 /** The text of a list that excludes everything but `names`. */
 export function listText(names: readonly string[], target: string): string {
   // Other characters have a meaning in the patterns of npm or Docker.
-  const odd = names.find((name) => !/^[\w./-]+$/.test(name));
-  if (odd !== undefined) throw new Error(`${odd}: name a shipped file with letters, digits, ".", "_" and "-" only`);
+  const odd = names.find((name) => !/^[\w.@/-]+$/.test(name));
+  if (odd !== undefined)
+    throw new Error(`${odd}: name a shipped file with letters, digits, ".", "_", "@" and "-" only`);
   const head = `# Only these files are shipped. Written by \`make ${target}\`.`;
   return `${[head, '*', '!*/', ...names.toSorted().map((name) => `!/${name}`)].join('\n')}\n`;
 }

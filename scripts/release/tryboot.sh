@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
 # Tests a package as a real service:
-#   scripts/release/tryboot.sh FILE.deb [--only gateway|site|changes] [options of run.ts]
+#   scripts/release/tryboot.sh FILE.deb [--only gateway|site|changes|workers] [options of run.ts]
 # Makes boxes with Debian 12, or 13 if the package needs Debian's Node.js. Emulated ones run the gateway alone
 # (tryboot/run.ts) and the recommended site (tryboot/site.ts). For this machine's processor, containers take the site
-# through its changes (tryboot/changes.ts). The system and the old package are kept in TRYDEB_DIR for the next run.
+# through its changes (tryboot/changes.ts); `workers` is their first part, with several processes side by side.
+# The system and the old package are kept in TRYDEB_DIR for the next run.
 # Needs root, debootstrap, e2fsprogs, iproute2, and qemu-system-x86 or qemu-system-arm; for another processor also
 # qemu-user-static; for the site also systemd-container, faketime and a Python with pynng (make peers). The emulator
 # needs a core to itself.
@@ -14,10 +15,11 @@ arch=$(dpkg-deb -f "$deb" Architecture)
 base=${TRYDEB_DIR:-/var/tmp/tidegate-trydeb}
 failed() { echo "tryboot: FAILED: $*"; exit 1; }
 shift
-only=
+only= part=
 if [ "${1:-}" = --only ]; then
   only=${2:-}
-  [[ $only =~ ^(gateway|site|changes)$ ]] || failed "--only takes gateway, site or changes"
+  [[ $only =~ ^(gateway|site|changes|workers)$ ]] || failed "--only takes gateway, site, changes or workers"
+  [ "$only" != workers ] || only=changes part=workers
   shift 2
 fi
 
@@ -97,12 +99,12 @@ new_desk() {
 
 if wants changes; then
   old=$base/tidegate_3.0.0_$arch.deb
-  if [ ! -e "$old" ]; then
+  if [ -z "$part" ] && [ ! -e "$old" ]; then
     git clone -q ../.. "$work/old" && git -C "$work/old" checkout -q c3a1efee
     XZ_LEVEL=0 make -C "$work/old" deb ARCHS="$arch" && mv "$work/old/release/${old##*/}" "$old"
     rm -rf "$work/old"
   fi
-  cp "$old" "$work/tree/opt/old.deb"
+  [ -n "$part" ] || cp "$old" "$work/tree/opt/old.deb"
   new_desk
   cp tryboot/site-steps.sh "$work/tree/opt/steps.sh"
   cp tryboot/change-steps.sh "$work/tree/opt"
@@ -110,8 +112,8 @@ if wants changes; then
   scope=(systemd-run --quiet --scope --property=Delegate=yes)
   [ -d /run/systemd/system ] || scope=(tryboot/own-group.sh)
   "${scope[@]}" unshare --net sh -c 'ip link set lo up && ip address add 10.0.2.2 dev lo && ip address add 10.0.2.15 dev lo &&
-    exec "$@"' - node --import tsx tryboot/changes.ts "$work/desk" "$work/tree"
-  rm "$work/tree/opt/old.deb"
+    exec "$@"' - node --import tsx tryboot/changes.ts "$work/desk" "$work/tree" "$part"
+  rm -f "$work/tree/opt/old.deb"
 fi
 
 wants site || exit 0

@@ -3,7 +3,6 @@ import { spawnSync } from 'node:child_process';
 import { chmodSync, existsSync, readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { openDatabase } from '../../src/core/store/sqlite/driver.ts';
 import { loadConfig } from '../../src/gateway/config/load.ts';
 import { tempFolder } from '../harness/folders.ts';
 import { PYTHON, sampleText } from '../harness/samples.ts';
@@ -107,18 +106,17 @@ describe.skipIf(PYTHON === undefined || process.platform !== 'linux')('with dist
   });
 
   test.each([
-    ['an empty result', 'return b""', 'none.db', 0],
-    ['a mistake on a reading that is made up', 'return jsn', 'none.db', 0],
-    ['a mistake on the newest reading', 'return jsn', 'rows.db', 1],
-    ['a result for the newest reading', 'return b"%d" % json.loads(payload)["temp"]', 'rows.db', 0],
-  ])('the trial of a worker with %s', (_, line, database, status) => {
+    ['an empty result', 'return b""', 'printf sensor/a#1', 0, ''],
+    ['a result for bytes', 'return b"%d" % {b"\\0\\xff\\n": 1}[payload]', "printf 'sensor/a#\\0\\377\\n'", 0, ''],
+    ['a mistake', 'return jsn', 'printf sensor/a#1', 1, 'NameError'],
+    ['a crash', 'os._exit(1)', 'printf sensor/a#1', 1, 'the process has ended'],
+    ['no job, and a mistake at its start', 'return (', '', 1, 'SyntaxError'],
+    ['a job that cannot be made', 'return b""', 'exit 1', 1, 'trial-job has failed'],
+  ])('the trial of a worker with %s', (_, line, job, status, said) => {
     const worker = sampleText('site/worker/worker.py').replace(/^def analyse.*\n/m, `$&    ${line}\n`);
-    const cwd = tempFolder({ 'worker.py': worker });
-    const rows = openDatabase(`${cwd}/rows.db`);
-    rows.exec('CREATE TABLE readings (topic, payload)');
-    rows.exec(`INSERT INTO readings VALUES ('sensor/a', 'x'), ('sensor/a', '{"temp":5}')`);
-    rows.close();
-    const done = run(cwd, [PYTHON ?? '', `${SITE}/try_worker.py`, database]);
-    expect([done.status, done.stderr.includes('NameError')]).toEqual([status, line === 'return jsn']);
+    const start = sampleText('site/worker/run').replace('/opt/site/bin/python', PYTHON ?? '');
+    const cwd = tempFolder({ 'worker.py': worker, run: start, 'trial-job': job });
+    const done = run(cwd, ['sh', `${SITE}/try-worker.sh`, `ipc://${cwd}/socket`]);
+    expect([done.status, done.stderr]).toEqual([status, expect.stringContaining(said)]);
   });
 });

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Adds the worker and the units to `tidegate backup`, so that install.sh and install-worker.sh can rebuild the site on a
+# Adds the workers and the units to `tidegate backup`, so that install.sh and install-worker.sh can rebuild the site on a
 # new box: sh backup.sh NEW_FOLDER. The folder holds keys and passwords. See docs/jobs/whole-site.md.
 set -eu
 umask 077
@@ -9,8 +9,17 @@ fail() {
   exit 1
 }
 
-save_worker() {
-  cp -R /opt/site/current "$work/worker"
+save_workers() {
+  mkdir "$work/workers"
+  for home in /opt/site/workers/*; do
+    if [ -e "$home/current/run" ]; then
+      cp -R "$home/current" "$work/workers/${home##*/}"
+    fi
+  done
+  # The single tidegate-worker.service runs from here, until the worker `site` takes its place.
+  if [ -e /opt/site/current/worker.py ] && [ ! -e "$work/workers/site" ]; then
+    cp -R /opt/site/current "$work/workers/site"
+  fi
   if ! /opt/site/bin/pip freeze >"$work/requirements.txt"; then
     echo "not in the backup: the list of Python packages" >&2
   fi
@@ -20,7 +29,7 @@ save_system() {
   status=0
   tar -cf "$work/system.tar" --exclude=etc/tidegate/tidegate.toml \
     etc/tidegate etc/systemd/system/tidegate*.service.d var/lib/tidegate-worker || status=$?
-  # Status 1 says that the worker has written a file meanwhile.
+  # Status 1 says that a worker has written a file meanwhile.
   if [ "$status" -gt 1 ]; then
     exit "$status"
   fi
@@ -40,7 +49,7 @@ trap 'exit 1' INT TERM HUP
 cd /
 
 tidegate backup -c /etc/tidegate/tidegate.toml "$work/gateway"
-save_worker
+save_workers
 save_system
 sync
 mv -T "$work" "$target"

@@ -1,5 +1,8 @@
 # What a container does for changes.ts, beside the steps of site-steps.sh.
 etc=/etc/tidegate
+user=tidegate-worker
+worker=tidegate-worker@site
+current=/opt/site/workers/site/current
 worker_said() { journalctl -b -u $worker -o cat | grep -c "$1" || true; }
 worker_has_said() { [ "$(worker_said "$1")" -gt 0 ]; }
 holds() { grep -qF -e "$3" <<<"$2" && say "ok: $1" || failed "$1: expected '$3' in '$2'"; }
@@ -86,9 +89,9 @@ refuse_typo() {
 }
 
 check_service() {
-  expect "the worker has its own user" "$(stat -c %U "/proc/$(shown MainPID $worker)")" $worker
-  expect "it may use the socket" "$(stat -c '%a %G' /run/tidegate/site.ipc)" "660 $worker"
-  ! runuser -u $worker -- test -r /etc/tidegate/site.key || failed "the worker can read the key"
+  expect "the worker has its own user" "$(stat -c %U "/proc/$(shown MainPID $worker)")" $user
+  expect "it may use the socket" "$(stat -c '%a %G' /run/tidegate/site.ipc)" "660 $user"
+  ! runuser -u $user -- test -r /etc/tidegate/site.key || failed "the worker can read the key"
   expect "neither service has failed" "$(shown NRestarts) $(shown NRestarts $worker)" "0 0"
   expect "check finds the configuration" "$(tidegate check 2>&1 | grep -v '(note)$')" "/etc/tidegate/tidegate.toml: ok"
 }
@@ -108,7 +111,7 @@ check_access() {
   expect "it is in the configuration" "$(status_of "admin:$(cat $etc/tidegate.d/40-* | sed -n 's/.*password = "\(.*\)".*/\1/p')")" 200
   tidegate ctl status >/dev/null || failed "ctl as root"
   tidegate doctor >/tmp/said || failed "doctor: $(cat /tmp/said)"
-  expect "the worker has got no secret" "$(cd /opt/site/current && ls -d *.key devices passwd hub.* tidegate.toml* 2>/dev/null)" ""
+  expect "the worker has got no secret" "$(cd $current && ls -d *.key devices passwd hub.* tidegate.toml* 2>/dev/null)" ""
 }
 
 add_grafana() { useradd --system grafana; }
@@ -133,17 +136,17 @@ try_bad_workers() {
   refuses "a syntax error is refused" SyntaxError
   with_line 'open("log.txt", "w")'
   refuses "a worker that fails only under the unit's limits is refused" 'Read-only file system'
-  runuser -u $worker -- sh -c "echo real >/var/lib/$worker/state"
-  with_line "state = Path('/var/lib/$worker/state'); state.write_text('was ' + state.read_text()); sys.exit(state.read_text().upper())"
+  runuser -u $user -- sh -c "echo real >/var/lib/$user/state"
+  with_line "state = Path('/var/lib/$user/state'); state.write_text('was ' + state.read_text()); sys.exit(state.read_text().upper())"
   refuses "the trial works on a copy of the worker's state" 'WAS REAL'
-  expect "which stays as it was" "$(cat /var/lib/$worker/state)" real
+  expect "which stays as it was" "$(cat /var/lib/$user/state)" real
   fetch_folder
   refuses "a folder with the gateway's keys is refused" 'files of the gateway' \
-    sh -c 'cp /srv/site/worker/*.service /srv/site && sh /srv/site/install-worker.sh /srv/site'
-  with_line "sys.exit(Path('/opt/site/current/new.txt').read_text() + __import__('os').environ['WORD'])"
+    sh -c 'cp /srv/site/worker/run /srv/site && sh /srv/site/install-worker.sh site /srv/site'
+  with_line "sys.exit(Path('$current/new.txt').read_text() + __import__('os').environ['WORD'])"
   echo -n FROM_ >/srv/site/worker/new.txt
   echo WORD=THE_NEW_FOLDER >/srv/site/worker/new.env
-  sed -i '/^User=/a EnvironmentFile=/opt/site/current/new.env' /srv/site/worker/*.service
+  echo EnvironmentFile=$current/new.env >>/srv/site/worker/service.conf
   refuses "the trial has the new files at their later place" FROM_THE_NEW_FOLDER
   rm /srv/site/worker/new.*
   refuses "a unit that cannot start says why" 'environment files'
@@ -152,13 +155,13 @@ try_bad_workers() {
 
 fail_at_start() {
   local cursor
-  sed -i.whole '1i import missing' /opt/site/current/worker.py
+  sed -i.whole '1i import missing' $current/worker.py
   cursor=$(journalctl -n 0 --show-cursor | sed -n 's/^-- cursor: //p')
   systemctl restart $worker
   sleep 90
   expect "a worker that fails at its start is tried five times, then once a minute" "$(worker_said "No module named 'missing'")" 6
   say "each attempt takes $(($(journalctl --after-cursor "$cursor" -u $worker -o export | wc -c) / 6)) bytes of the journal"
-  mv /opt/site/current/worker.py{.whole,}
+  mv $current/worker.py{.whole,}
   timeout 30 systemctl restart $worker || failed "a restart by hand has waited for the pause"
 }
 
@@ -215,12 +218,17 @@ plug_in_disk() { mkdir -p /media/usb; }
 # The guide's commands up to the one for the gateway, and then the others.
 rebuild_gateway() { fetch_folder && sed '/\/install.sh /q' /srv/site/guide.sh | sh -ex || failed "the rebuild of the gateway"; }
 rebuild_worker() { make_wheel && sed '/\/install.sh /d' /srv/site/guide.sh | sh -ex || failed "the rebuild of the worker"; }
+# As the changelog says for a backup of the last release.
+rebuild_old_worker() {
+  make_venv -r $backup/requirements.txt
+  sh /usr/share/doc/tidegate/examples/site/install-worker.sh site $backup/worker || failed "the rebuild of the old worker"
+}
 make_venv() { python3 -m venv /opt/site && /opt/site/bin/pip install -q "$@"; }
 lack_package() {
   make_venv pynng
-  refuses "a worker that lacks a package is refused" "No module named 'extra'" sh /srv/site/install-worker.sh $backup/worker
+  refuses "a worker that lacks a package is refused" "No module named 'extra'" sh /srv/site/install-worker.sh site $backup/workers/site
 }
-check_state() { expect "the worker has its state again" "$(stat -c %U /var/lib/$worker/state) $(cat /var/lib/$worker/state)" "$worker real"; }
+check_state() { expect "the worker has its state again" "$(stat -c %U /var/lib/$user/state) $(cat /var/lib/$user/state)" "$user real"; }
 
 # As docs/jobs/databases.md would have it.
 add_table() {
@@ -252,8 +260,69 @@ rebuild_plainly() {
 check_removal() {
   expect "no file of the site is left" "$(find /etc /opt/site /var/lib /run/tidegate -name '*tidegate*' -not -path '/var/lib/systemd/*' 2>/dev/null)" ""
   expect "nor a user or group" "$(grep tidegate /etc/passwd /etc/group)" ""
-  expect "nor a process" "$(grep -las 'worker[.]py' /proc/[0-9]*/cmdline)" ""
+  expect "nor a process" "$(grep -las 'worker[.]\(py\|mts\)' /proc/[0-9]*/cmdline)" ""
 }
+
+second=tidegate-worker@fahrenheit
+others() { echo "$(shown MainPID) $(shown MainPID $worker) $(shown MainPID tidegate-worker@ticker)"; }
+# second_with SCRIPT edits the sample's TypeScript worker with sed.
+second_with() { fetch_folder && sed -i "$1" /srv/site/fahrenheit/worker.mts; }
+install_second() { sh /srv/site/install-worker.sh fahrenheit /srv/site/fahrenheit; }
+
+# A process that is no worker, in a third language.
+add_ticker() {
+  mkdir -p /srv/ticker
+  echo 'exit 3' >/srv/ticker/run
+  refuses "a process that ends is refused" 'has ended' sh /srv/site/install-worker.sh ticker /srv/ticker
+  expect "and leaves nothing" "$(ls /opt/site/workers | xargs)" "fahrenheit site"
+  echo 'echo started >>"$STATE_DIRECTORY/ticks"; exec sleep infinity' >/srv/ticker/run
+  sh /srv/site/install-worker.sh ticker /srv/ticker || failed "a shell script as a process"
+  expect "only its real start has written" "$(cat /var/lib/$user/ticks)" started
+  refuses "it has no way back yet" 'no previous version' sh /srv/site/install-worker.sh --back ticker
+  refuses "a name with a slash is refused" 'a name consists' sh /srv/site/install-worker.sh --remove ../site
+}
+
+remove_ticker() {
+  sh /srv/site/install-worker.sh --remove ticker || failed "--remove"
+  expect "a process is removed" "$(shown ActiveState tidegate-worker@ticker) $(ls /opt/site/workers | xargs)" "inactive fahrenheit site"
+}
+
+update_second() {
+  local before pid
+  before=$(others) pid=$(shown MainPID $second)
+  second_with 's/{ celsius,/{ version: 2, celsius,/'
+  install_second || failed "an update of the second worker"
+  [ "$(shown MainPID $second)" != "$pid" ] || failed "the update has not restarted the worker"
+  expect "an update leaves the gateway and the other processes alone" "$(others)" "$before"
+  tidegate ctl wait --timeout 1s >/dev/null || failed "an update has degraded the gateway"
+}
+
+refuse_second() {
+  local pid
+  pid=$(shown MainPID $second)
+  second_with 's/Number.parseFloat/Nmber.parseFloat/'
+  ! install_second 2>/tmp/said || failed "a worker that fails on its job has passed"
+  holds "a TypeScript worker that fails on its job is refused" "$(cat /tmp/said)" 'Nmber is not defined'
+  expect "and the old one keeps running" "$(shown MainPID $second)" "$pid"
+}
+
+# This version passes its trial, which has one job. The script notices only if it crashes within three seconds.
+break_second() {
+  second_with 's/^await socket.serve.*/let jobs = 0;\n&\n  if (++jobs === 3) process.exit(1);/'
+  install_second || true
+  grep -q jobs /opt/site/workers/fahrenheit/current/worker.mts || failed "the broken version is not installed"
+}
+
+go_back() {
+  tidegate ctl wait --for 1m --timeout 5s 2>/tmp/said && failed "the update check has passed a broken release"
+  holds "the update check names the cause" "$(cat /tmp/said)" 'keep crashing'
+  sh /srv/site/install-worker.sh --back fahrenheit || failed "--back"
+  holds "the version before is back" "$(cat /opt/site/workers/fahrenheit/current/worker.mts)" 'version: 2'
+  tidegate ctl wait --timeout 60s || failed "the gateway is not healthy after the way back"
+}
+
+stop_second() { systemctl stop $second; }
+start_second() { systemctl start $second; }
 
 # The site of the last release, with the desk's certificates and commands.
 install_old_site() {
@@ -266,6 +335,15 @@ install_old_site() {
   make_venv pynng
   sh /srv/old/install.sh || failed "install.sh of the last release"
   sh /srv/old/install-worker.sh || failed "install-worker.sh of the last release"
+  printf '[Service]\nEnvironment=PLANT=7\n' | install -D -m 0644 /dev/stdin /etc/systemd/system/$user.service.d/override.conf
+  systemctl daemon-reload
+}
+
+replace_old_worker() {
+  expect "the last release's worker has kept running" "$(shown ActiveState $user) $(shown NRestarts $user)" "active 0"
+  install_worker
+  expect "the new service has taken its place" "$(shown ActiveState $user) $(shown UnitFileState $user)" "inactive disabled"
+  holds "with its settings" "$(shown Environment $worker)" PLANT=7
 }
 
 # The running gateway has not read this file, so only the upgrade can notice it.

@@ -1,5 +1,6 @@
-// The site in containers, through its changes: mistakes in the analytics, a rebuild on a second box, its removal, and
-// the way from the last release. Started by tryboot.sh in a network of its own: changes.ts COPY_OF_THE_SAMPLE SYSTEM
+// The site in containers, through its changes: several workers and their updates, mistakes in the analytics, a rebuild
+// on a second box, its removal, and the way from the last release. Started by tryboot.sh in a network of its own:
+// changes.ts COPY_OF_THE_SAMPLE SYSTEM [workers], where `workers` runs only the first of these.
 import { execFileSync } from 'node:child_process';
 import type { MqttClient } from 'mqtt';
 import { type Box, bootContainer } from './machine.ts';
@@ -7,6 +8,7 @@ import {
   acknowledged,
   atCentre,
   centreHears,
+  centreSees,
   checkRows,
   deviceOf,
   judge,
@@ -24,7 +26,7 @@ import {
   works,
 } from './world.ts';
 
-const system = process.argv[3];
+const [system, only] = process.argv.slice(3);
 /** As many as kill the worker, and one that makes it hang. */
 const DEADLY = [-1, -2, -3, -4, -5, -6, -7, -8, -9];
 
@@ -128,6 +130,55 @@ async function boxWithBackup(from: string, name: string): Promise<Box> {
   return box;
 }
 
+async function severalWorkers(device: MqttClient, centre: MqttClient): Promise<void> {
+  const plant = { box: await newBox('several'), device, centre };
+  const { box } = plant;
+  const bothHaveAll = async (when: string, version: number): Promise<void> => {
+    await worksAt(when, plant);
+    await box.until("the second worker's results", () => [...acknowledged].every((one) => atCentre.converted.has(one)));
+    const last = atCentre.converted.get(Math.max(...acknowledged));
+    if (last !== version) throw new Error(`${when}, version ${last} has answered instead of ${version}`);
+    say(`ok: and the second worker has answered them all, lately with version ${version}`);
+  };
+  await box.run('install_package');
+  await onBox(box, 'install.sh');
+  await onBox(box, 'install-worker.sh');
+  await onBox(box, 'fahrenheit.conf', '../features/services.md');
+  await box.run('add_ticker');
+  await bothHaveAll('with a Python and a TypeScript worker', 1);
+  await amidReadings(plant, () => box.run('update_second'));
+  await amidReadings(plant, () => box.run('install_worker'));
+  await amidReadings(plant, () => box.run('refuse_second'));
+  await bothHaveAll('after an update of each under load', 2);
+  await amidReadings(plant, async () => {
+    await box.run('break_second');
+    await centreSees('degraded', 'bridges.nng.req.fahrenheit', 60_000);
+    await box.run('go_back');
+  });
+  await bothHaveAll('after a broken release and the way back', 2);
+  await centreSees('ok', '');
+  await box.run('stop_second');
+  await centreSees('degraded', 'bridges.nng.req.fahrenheit', 60_000);
+  await box.run('start_second');
+  await box.run('remove_ticker');
+  await checkRows(box);
+  await backUp(plant);
+  await box.cutPower();
+
+  const rebuilt = await boxWithBackup('several', 'both');
+  await rebuilt.run('follow_guide');
+  await sendAcknowledged(rebuilt, device);
+  await rebuilt.until(
+    'both results',
+    () => missing().length === 0 && atCentre.converted.has(Math.max(...acknowledged)),
+  );
+  say('ok: both workers answer on a box that was rebuilt from the backup');
+  await onBox(rebuilt, 'dpkg --purge');
+  await rebuilt.run('check_removal');
+  await rebuilt.cutPower();
+  acknowledged.clear();
+}
+
 async function firstAndSecondBox(device: MqttClient, centre: MqttClient): Promise<void> {
   const first = { box: await newBox('first'), device, centre };
   await first.box.run('install_package');
@@ -185,7 +236,7 @@ async function boxesOfLastSite(device: MqttClient, centre: MqttClient): Promise<
   await amidReadings(last, () => last.box.run('finish_upgrade'));
   await worksAt("with the new package on the last release's site", last);
   await tryAccess(last);
-  await amidReadings(last, () => last.box.run('install_worker'));
+  await amidReadings(last, () => last.box.run('replace_old_worker'));
   await worksAt('with a new worker on that site', last);
   await checkRows(last.box);
   await last.box.cutPower();
@@ -193,7 +244,7 @@ async function boxesOfLastSite(device: MqttClient, centre: MqttClient): Promise<
   for (const one of acknowledged) if (!inOldBackup.has(one)) acknowledged.delete(one);
   const box = await boxWithBackup('last', 'rebuilt');
   await box.run('rebuild_gateway');
-  await box.run('rebuild_worker');
+  await box.run('rebuild_old_worker');
   await worksAt("after a rebuild from the last release's backup", { box, device, centre });
   await checkRows(box);
   await box.cutPower();
@@ -204,6 +255,8 @@ await judge('the site with its changes', async () => {
   startHub();
   const centre = await watchCentre();
   const device = deviceOf('pump-7', 'first password');
+  await severalWorkers(device, centre);
+  if (only === 'workers') return;
   await firstAndSecondBox(device, centre);
   await boxesOfLastSite(device, centre);
 });

@@ -3,7 +3,6 @@
 set -eu
 . /opt/common.sh
 [ ! -e /opt/change-steps.sh ] || . /opt/change-steps.sh
-worker=tidegate-worker
 database=/var/lib/tidegate-readings/readings.db
 export PIP_NO_INDEX=1 PIP_FIND_LINKS=/opt/wheels PIP_DISABLE_PIP_VERSION_CHECK=1
 queue() { tidegate ctl --json queue list --search "$1" | grep -o "\"$2\":[^,]*" | cut -d: -f2; }

@@ -23,6 +23,8 @@ export const withoutResult = new Set<number>();
 export const atCentre = {
   sensor: new Set<number>(),
   result: new Set<number>(),
+  /** The readings that the second worker has converted, with its version. */
+  converted: new Map<number, number>(),
   errors: new Set<string>(),
   alarms: [] as string[],
 };
@@ -87,6 +89,7 @@ export async function watchCentre(): Promise<MqttClient> {
     const reading = JSON.parse(String(payload));
     if (topic.includes('/sensor/')) atCentre.sensor.add(reading);
     else if (topic.includes('/alarm/')) atCentre.alarms.push(reading.topic);
+    else if ('celsius' in reading) atCentre.converted.set(reading.celsius, reading.version ?? 1);
     else if ('error' in reading) atCentre.errors.add(reading.error);
     else atCentre.result.add(reading.value);
   });
@@ -130,19 +133,23 @@ export async function works(when: string, box: Box, device: MqttClient, centre: 
 
 /** Waits until the guide's command shows the site as the guide's row about this trouble says. */
 export async function centreHears(trouble: string): Promise<void> {
-  const command = /(?<=^\$ ).*/m.exec(blockOf('whole-site.md', 'tidegate sites'))?.[0] ?? '';
   const row = read(`${ROOT}/docs/jobs/whole-site.md`).match(new RegExp(`^\\| .*${trouble}.*`, 'm'))?.[0] ?? '';
   const [state, problem] = row
     .split('|')
     .slice(2, 4)
     .map((cell) => cell.replace(/[` ]/g, ''));
+  await centreSees(state, problem);
+}
+
+export async function centreSees(state: string, problem: string, withinMs = REPORT_MS): Promise<void> {
+  const command = /(?<=^\$ ).*/m.exec(blockOf('whole-site.md', 'tidegate sites'))?.[0] ?? '';
   const beganMs = performance.now();
-  for (let line = ''; performance.now() < beganMs + REPORT_MS; await sleep(2000)) {
+  for (let line = ''; performance.now() < beganMs + withinMs; await sleep(2000)) {
     line = /^plant-7 .*/m.exec(atDesk(command))?.[0] ?? '';
     if (line.split(/ +/)[1] === state && line.includes(problem))
       return say(`ok: after ${Math.round((performance.now() - beganMs) / 1000)} s, the centre sees: ${line}`);
   }
-  throw new Error(`the centre has not heard of "${trouble}": ${atDesk(command)}`);
+  throw new Error(`the centre does not see "${state} ${problem}": ${atDesk(command)}`);
 }
 
 export async function checkRows(box: Box): Promise<void> {

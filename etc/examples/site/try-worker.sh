@@ -1,0 +1,50 @@
+#!/bin/sh
+# For install-worker.sh: starts the process of this folder, and exits with 1 unless it works: sh try-worker.sh ADDRESS
+# It must answer the job that the folder's script trial-job prints. Without a job, it must run for five seconds.
+set -eu
+
+scratch=$(mktemp -d)
+children=
+trap 'kill -9 $children 2>/dev/null || true; rm -r "$scratch"' EXIT
+
+fail() {
+  echo "$1" >&2
+  exit 1
+}
+
+is_running() {
+  kill -0 "$1" 2>/dev/null
+}
+
+touch "$scratch/job" "$scratch/answer"
+if [ -e trial-job ] && ! sh trial-job >"$scratch/job"; then
+  fail "the script trial-job has failed"
+fi
+if [ "$(wc -c <"$scratch/job")" -gt 65000 ]; then
+  fail "the script trial-job may print at most 65,000 bytes"
+fi
+job=$(od -An -v -tx1 "$scratch/job" | tr -d ' \n')
+
+if [ -n "$job" ]; then
+  # A small box loads a large model slowly.
+  tidegate nng req --listen "$1" --hex --raw --data "$job" --wait 15s --timeout 135s >"$scratch/answer" &
+else
+  sleep 5 &
+fi
+judge=$!
+sh run "$1" &
+worker=$!
+children="$judge $worker"
+
+while is_running "$judge" && is_running "$worker"; do
+  sleep 0.1
+done
+if ! is_running "$worker"; then
+  fail "the process has ended"
+fi
+if ! wait "$judge"; then
+  fail "the worker has not answered the job $(head -c 200 "$scratch/job")"
+fi
+if [ "$(head -c 8 "$scratch/answer")" = '{"error"' ]; then
+  fail "the worker has answered the job $(head -c 200 "$scratch/job") with $(cat "$scratch/answer")"
+fi
