@@ -67,7 +67,7 @@ tidegate sub -t 'result/#' -v -C 1 >"$root/tmp/got" &
 receiver=$!
 await send nngcat --pub0 --dial "ipc://$root/run/tidegate/in.ipc" --delay 1 --data result/average:21.4
 expect "a message from NNG over ipc" "$(cat "$root/tmp/got")" "result/average 21.4"
-# The README's process, set up as in docs/features/typescript.md. It has no annotations, so Node.js 20 runs it too.
+# A process on tidegate/nng, set up as in docs/features/typescript.md. It has no annotations, so Node.js 20 runs it too.
 in_root sh -c 'mkdir -p /tmp/app/node_modules && ln -s /usr/lib/tidegate /tmp/app/node_modules/tidegate'
 sed 's|/tmp/tidegate-|/run/tidegate/|' etc/examples/alarm.mts >"$root/tmp/app/alarm.mjs"
 "${as_user[@]}" PATH=/usr/lib/tidegate/bin:/usr/bin node /tmp/app/alarm.mjs &

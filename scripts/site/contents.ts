@@ -11,8 +11,11 @@ const within = (folder: string, names: string): string[] => names.split(' ').map
 export const CHAPTERS: readonly Chapter[] = [
   { title: 'Start', pages: ['index', 'contents', ...within('start', 'getting-started service containers moving-in')] },
   {
-    title: 'Ten jobs',
-    pages: within('jobs', 'databases alarms central-broker analytics deadlines cameras meters shifts bytes whole-site'),
+    title: 'Eleven jobs',
+    pages: [
+      ...within('jobs', 'databases alarms central-broker analytics deadlines control'),
+      ...within('jobs', 'cameras meters shifts bytes whole-site'),
+    ],
   },
   { title: 'Delivery', pages: within('delivery', 'promises queues store') },
   {
@@ -22,7 +25,7 @@ export const CHAPTERS: readonly Chapter[] = [
   {
     title: 'Further features',
     pages: [
-      ...within('features', 'local-workers patterns typescript requests ekuiper-neuron'),
+      ...within('features', 'local-workers patterns testing services typescript requests ekuiper-neuron'),
       ...within('features', 'rules windows values topics recording sparkplug'),
       ...within('features', 'cloud metered-lines webhooks'),
       ...within('features', 'console rest-api accounts quotas tracing'),

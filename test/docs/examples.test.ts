@@ -163,7 +163,7 @@ describe('the guide to analytics processes', () => {
     .filter((entry) => entry.isFile())
     .map((entry) => readFileSync(path.join(entry.parentPath, entry.name), 'utf8'));
   const quotes = inLanguage('hocon', 'python', 'c', 'js').filter(({ where }) =>
-    /\/(?:analytics|patterns|cameras)\.md:/.test(where),
+    /\/(?:analytics|patterns|cameras|control|testing)\.md:/.test(where),
   );
   it('quotes the samples, which are run', () => {
     expect(quotes.length).toBeGreaterThanOrEqual(8);

@@ -252,6 +252,36 @@ with pynng.Rep0(dial="ipc:///tmp/tidegate-average.ipc", block_on_dial=False) as 
     },
   );
 
+  test('the poller drops the readings that it takes while the gateway is away', async () => {
+    const site = await siteOf('modbus');
+    const readings = await site.watch('meter/m1');
+    // The meter counts its readings, and the gateway's socket appears only when the third is taken.
+    const late = `${site.gateway.folder}/late`;
+    const standIn = `import os, pynng, time, json, types
+ModbusException, meter, taken = OSError, types.SimpleNamespace(close=lambda: None), []
+def read():
+    taken.append(1)
+    if len(taken) == 3: os.symlink("ipc:///tmp/tidegate-modbus.ipc"[6:], "${late}")
+    return len(taken)\n`;
+    const loop = /^with pynng[\s\S]*/m.exec(sampleText('modbus/poller.py'))?.[0] ?? '';
+    site.runText('.py', standIn + loop.replace('"ipc:///tmp/tidegate-modbus.ipc"', `"ipc://" + "${late}"`));
+    await expect.poll(() => readings.length, SOON).toBeGreaterThan(0);
+    expect(Number(readings[0].text)).toBeGreaterThanOrEqual(3);
+  });
+
+  test("the README's worker answers what has waited for it beside `make start`, and not the tour", async () => {
+    const conf = sampleText('../tidegate.conf').replace(/^http_server \{[^}]*\}/m, '');
+    const site = await SampleSite.start(conf.replace(/:990\d/g, ':0'));
+    const verdicts = await site.watch('verdict/oven');
+    await site.burst('sensor/kitchen/temperature', ['21.5']);
+    await site.burst('heat/oven', ['35', '21.5', 'warm', '']);
+    expect(site.gateway.gateway.bridges.get('req', 'heat')?.waiting?.spooled).toBe(4);
+    site.run('overheat.py');
+    await expect
+      .poll(() => verdicts.map(({ text }) => text), SOON)
+      .toEqual(['too hot', 'fine', 'not a number', 'not a number']);
+  });
+
   test('a process asks the meter, and gets its answer with the unit', async () => {
     const site = await siteOf('ask');
     const meter = site.run('ask/meter.py');

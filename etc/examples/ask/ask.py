@@ -28,7 +28,9 @@ def ask(gateway, answers, topic, payload):
 
 meter = sys.argv[1] if len(sys.argv) > 1 else "m1"
 register = sys.argv[2] if len(sys.argv) > 2 else "energy"
-with pynng.Sub0(topics=b"", recv_buffer_size=8192) as answers, pynng.Req0(recv_timeout=TIMEOUT_SECONDS * 1000) as gateway:
+# Without timeouts, the question would wait out an outage of the gateway.
+timeouts = {"send_timeout": TIMEOUT_SECONDS * 1000, "recv_timeout": TIMEOUT_SECONDS * 1000}
+with pynng.Sub0(topics=b"", recv_buffer_size=8192) as answers, pynng.Req0(**timeouts) as gateway:
     # Connect before you ask, or a quick answer finds no subscriber.
     answers.dial("ipc:///tmp/tidegate-answers.ipc", block=True)
     gateway.dial("ipc:///tmp/tidegate-ask.ipc", block=True)

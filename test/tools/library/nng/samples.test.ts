@@ -115,7 +115,7 @@ test('beside `make start`, one sample prints all frames, and one raises alarms f
 });
 
 test.for([
-  ['README.md', 'alarm.mts'],
+  ['README.md', 'overheat.py'],
   ['docs/features/typescript.md', 'print.mts'],
 ])('%s quotes %s', ([page, sample]) => {
   expect(sampleText(`../../${page}`)).toContain(sampleText(sample));
