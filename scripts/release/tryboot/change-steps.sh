@@ -146,7 +146,7 @@ try_bad_workers() {
   with_line "sys.exit(Path('$current/new.txt').read_text() + __import__('os').environ['WORD'])"
   echo -n FROM_ >/srv/site/worker/new.txt
   echo WORD=THE_NEW_FOLDER >/srv/site/worker/new.env
-  echo EnvironmentFile=$current/new.env >>/srv/site/worker/service.conf
+  echo EnvironmentFile=$current/new.env >>/srv/site/worker/service.ini
   refuses "the trial has the new files at their later place" FROM_THE_NEW_FOLDER
   rm /srv/site/worker/new.*
   refuses "a unit that cannot start says why" 'environment files'
@@ -326,6 +326,7 @@ start_second() { systemctl start $second; }
 
 # The site of the last release, with the desk's certificates and commands.
 install_old_site() {
+  worker=$user current=/opt/site/current
   dpkg -i /opt/old.deb >/dev/null || failed "the install of the last release"
   fetch_folder
   cp -r /usr/share/doc/tidegate/examples/site /srv/old
@@ -341,6 +342,7 @@ install_old_site() {
 
 replace_old_worker() {
   expect "the last release's worker has kept running" "$(shown ActiveState $user) $(shown NRestarts $user)" "active 0"
+  worker=$user@site current=/opt/site/workers/site/current
   install_worker
   expect "the new service has taken its place" "$(shown ActiveState $user) $(shown UnitFileState $user)" "inactive disabled"
   holds "with its settings" "$(shown Environment $worker)" PLANT=7

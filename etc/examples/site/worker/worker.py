@@ -50,7 +50,7 @@ def answer(job):
         return json.dumps({"error": f"{type(error).__name__}: {error}"[:500]}).encode()
 
 
-if "RUNTIME_DIRECTORY" in os.environ:  # Tells service.conf that this start has not failed.
+if "RUNTIME_DIRECTORY" in os.environ:  # Tells service.ini that this start has not failed.
     Path(os.environ["RUNTIME_DIRECTORY"], "starts").unlink(missing_ok=True)
 signal.signal(signal.SIGINT, signal.SIG_DFL)  # Python would notice Ctrl-C only with the next job.
 with pynng.Rep0(recv_max_size=0) as socket:
