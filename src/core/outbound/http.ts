@@ -12,7 +12,7 @@ import { errorText, GatewayError } from '../base/errors.ts';
 import { SYSTEM_TLS } from '../base/net/system-tls.ts';
 import type { ClientTls } from '../base/net/tls-files.ts';
 import type { TlsSource } from '../base/net/tls-source.ts';
-import { basicAuthorization, hostOf, portOf } from '../base/net/url.ts';
+import { basicAuthorization, hostOf, maskParameter, portOf } from '../base/net/url.ts';
 import { Attempt } from './attempt.ts';
 import { connectDirect } from './race.ts';
 import { contextSource, secure } from './tls.ts';
@@ -137,7 +137,11 @@ export class HttpClient {
   /** A text of the service without the path and query of its URL, which error pages repeat and which may be secret. */
   withoutTarget(text: string): string {
     const parts = [this.url.pathname, this.url.search].filter(({ length }) => length > 1);
-    return parts.reduce((rest, part) => rest.replaceAll(part, `${part[0]}***`), text);
+    const rest = parts.reduce((left, part) => left.replaceAll(part, `${part[0]}***`), text);
+    // A page may escape the & between the parameters, or decode their values.
+    const decoded = [...this.url.searchParams].map(([name, value]) => `${name}=${value}`);
+    const parameters = [...this.url.search.slice(1).split('&'), ...decoded].filter((one) => /=./.test(one));
+    return parameters.reduce((left, one) => left.replaceAll(one, maskParameter(one)), rest);
   }
 
   /** Ends all requests and connections. */

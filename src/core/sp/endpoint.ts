@@ -8,7 +8,7 @@ import { errorCode, errorText } from '../base/errors.ts';
 import { isLoopback } from '../base/net/networks.ts';
 import { type SpUrl, withPort } from '../base/net/sp-url.ts';
 import { SYSTEM_TLS } from '../base/net/system-tls.ts';
-import { urlHost } from '../base/net/url.ts';
+import { maskUrl, urlHost } from '../base/net/url.ts';
 import { PHRASES } from '../base/text/phrases.ts';
 import { lookupHost } from '../outbound/lookup.ts';
 import type { Connection, DialTarget, Listener } from '../transport/transport.ts';
@@ -163,7 +163,7 @@ export class DialEndpoint extends Endpoint {
 
   /** Called when this endpoint's pipe is still waiting for the greeting. */
   pipeSilent(): void {
-    this.enter('retrying', `${this.url}: connected, but the peer has not greeted yet`);
+    this.enter('retrying', `${maskUrl(this.url)}: connected, but the peer has not greeted yet`);
   }
 
   /** Called when this endpoint's pipe closes. */

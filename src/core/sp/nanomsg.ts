@@ -10,7 +10,7 @@ import type { Clock, Timer } from '../base/clock.ts';
 import { errorText, GatewayError } from '../base/errors.ts';
 import type { Turn } from '../base/flow/turn.ts';
 import { parseSpUrl, type SpUrl } from '../base/net/sp-url.ts';
-import { urlHost } from '../base/net/url.ts';
+import { maskUrl, urlHost } from '../base/net/url.ts';
 import { lookupHost } from '../outbound/lookup.ts';
 import { BasicSocket } from './basic-socket.ts';
 import { hasProtocol, type Library, loadLibrary, protocolNumber } from './libnanomsg.ts';
@@ -239,7 +239,7 @@ class NanomsgSocket extends BasicSocket implements DriverSocket {
     if (this.gone(endpoint)) return;
     for (const url of urls) {
       const id = endpoint.mode === 'dial' ? this.nn.Connect(this.socket, url) : this.bind(url, endpoint.parsed);
-      if (id < 0) throw new Error(`${url}: ${this.nn.Err()}`);
+      if (id < 0) throw new Error(`${maskUrl(url)}: ${this.nn.Err()}`);
       endpoint.ids.push(id);
     }
     endpoint.bound = endpoint.url;

@@ -6,6 +6,7 @@ import { connect, type Socket } from 'node:net';
 import { errorText } from '../../core/base/errors.ts';
 import { parseSpUrl, type SpUrl } from '../../core/base/net/sp-url.ts';
 import { SYSTEM_TLS } from '../../core/base/net/system-tls.ts';
+import { maskUrl } from '../../core/base/net/url.ts';
 import { listenErrorText, systemErrorText } from '../../core/base/system/system-error.ts';
 import { PHRASES, phrase } from '../../core/base/text/phrases.ts';
 import type { BridgeStatus, NngBridgeOptions } from '../../core/bridge/bridge.ts';
@@ -48,7 +49,7 @@ export async function probeNngBridge(options: NngBridgeOptions, running: BridgeS
       one.push({
         step: 'connect',
         outcome: 'failed',
-        about: url,
+        about: maskUrl(url),
         text: errorText(error),
         pointer: keysOf(options).place,
       });
@@ -158,24 +159,24 @@ function greeting(socket: Socket): Promise<Buffer> {
 }
 
 async function listenUrl(url: string, running: BridgeStatus | null, keys: Keys, steps: ProbeStep[]): Promise<void> {
-  const here = running?.endpoints.find((endpoint) => endpoint.url === url);
+  const here = running?.endpoints.find((endpoint) => endpoint.url === maskUrl(url));
   if (here?.state === 'listening') {
     const text = phrase('listening', { n: running?.peers.length ?? 0 });
-    steps.push({ step: 'listen', outcome: 'ok', about: url, text });
+    steps.push({ step: 'listen', outcome: 'ok', about: maskUrl(url), text });
     return;
   }
   const parsed = parseSpUrl(url);
   if (!('port' in parsed)) {
-    steps.push({ step: 'listen', outcome: 'skipped', about: url, text: PHRASES.untested });
+    steps.push({ step: 'listen', outcome: 'skipped', about: maskUrl(url), text: PHRASES.untested });
     return;
   }
   const trial = new Port(listenAddress(parsed));
   try {
     await trial.open();
     trial.close();
-    steps.push({ step: 'listen', outcome: 'ok', about: url, text: PHRASES.addressFree });
+    steps.push({ step: 'listen', outcome: 'ok', about: maskUrl(url), text: PHRASES.addressFree });
   } catch (error) {
     const text = listenErrorText((error as Error).cause ?? error);
-    steps.push({ step: 'listen', outcome: 'failed', about: url, text, pointer: keys.place });
+    steps.push({ step: 'listen', outcome: 'failed', about: maskUrl(url), text, pointer: keys.place });
   }
 }

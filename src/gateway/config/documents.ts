@@ -214,6 +214,8 @@ function keepSecrets(node: Node, key: Key<unknown>, current: TreeValue | undefin
     const itemOf = (one: Node, i: number): Node => unmasked(one, item, [current[i], ...current], `${path}[${i}]`, sink);
     return { ...node, items: node.items.map(itemOf) };
   }
+  // One URL may stand for a list of them.
+  if (key.inside?.kind === 'list' && isList(current)) return unmasked(node, key.inside.item, current, path, sink);
   if (node.kind === 'scalar') return unmasked(node, key, [current], path, sink);
   if (node.kind !== 'block' || key.inside?.kind !== 'fields') return node;
   const known = key.inside.fields;

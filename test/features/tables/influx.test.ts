@@ -200,3 +200,18 @@ it('does not take the refusal of an empty write by version 3 for a fault, nor fo
   expect(await examine(conf)).toMatchObject([{ state: 'warn', text: expect.stringContaining('not checked') }]);
   expect([bench.problemOf(table), server.points.size]).toEqual([undefined, 0]);
 });
+
+it.each<[string, (target: string) => string]>([
+  ['as it is', (target) => target],
+  ['in HTML', (target) => target.replaceAll('&', '&amp;')],
+  ['decoded', decodeURIComponent],
+])('shows no password of its query if an error page repeats the request %s', async (_, quote) => {
+  const server = await InfluxStandIn.start(2);
+  onTestFinished(() => server.close());
+  server.fault = () => [502, `Cannot POST ${quote(server.requests.at(-1)?.url ?? '')}`];
+  const table = `t${++tables}`;
+  await bench.use(tableConf(table, `url = "${server.url}&u=writer&p=hush%21", tags = []`));
+  await until(() => bench.problemOf(table));
+  expect(bench.problemOf(table)).toContain('Cannot POST');
+  expect(JSON.stringify([bench.problemOf(table), bench.messages])).not.toContain('hush');
+});

@@ -364,6 +364,15 @@ describe('documents of bridges', () => {
     });
   });
 
+  test.each([false, true])('keep the token of a masked NNG URL; in a list: %s', (isList) => {
+    const url = 'ws://127.0.0.1:9900/sp?token=hush';
+    const read = (given: string) =>
+      readNngSub('in', { sub_url: isList ? [given] : given }, 'documented', { sub_url: [url] });
+    const shown = url.replace('hush', '***');
+    expect(read(shown)).toMatchObject({ value: { urls: [url] }, masked: { sub_url: [shown] } });
+    expect(read(shown.replace('/sp', '/other'))).toMatchObject({ ok: false });
+  });
+
   test('keep a secret that reads ***', () => {
     const tree = load('bridges.mqtt.up { server = "mqtts://h", password = old, ssl.key_password = key }').tree as {
       bridges: { mqtt: { up: Record<string, never> } };

@@ -5,7 +5,7 @@
 import { isIP } from 'node:net';
 import { GatewayError } from '../errors.ts';
 import { cutText } from '../text/cut.ts';
-import { urlHost } from './url.ts';
+import { maskUrl, urlHost } from './url.ts';
 
 interface Address {
   readonly host: string;
@@ -29,7 +29,7 @@ const LONGEST_HOST = 253;
 const LONGEST_URL = 2048;
 
 function wrong(url: string, why: string): GatewayError {
-  return new GatewayError('SP-URL', `"${cutText(url, 200)}": ${why}`);
+  return new GatewayError('SP-URL', `"${cutText(maskUrl(url), 200)}": ${why}`);
 }
 
 /** The transport that a URL names, whichever way it is spelled: "tcp" for tcp6://, "ipc" for unix://. */

@@ -38,8 +38,8 @@ function maskQuery(url: string): string {
   return url.replace(/\?(.+)/s, (_, query: string) => `?${query.split('&').map(maskParameter).join('&')}`);
 }
 
-/** A token without a name may end in the padding of base64. */
-function maskParameter(parameter: string): string {
+/** Masks the value in name=value. A token without a name may end in the padding of base64. */
+export function maskParameter(parameter: string): string {
   return `${/^[^=]*=(?=[^=])/.exec(parameter)?.[0] ?? ''}***`;
 }
 

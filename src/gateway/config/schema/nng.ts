@@ -3,12 +3,13 @@
 // Sources: NanoMQ's bridge documentation, whose names, units and defaults are kept.
 
 import { spScheme } from '../../../core/base/net/sp-url.ts';
+import { maskUrl } from '../../../core/base/net/url.ts';
 import { bindHostProblem, checkNngUrl, checkTopicName } from '../values.ts';
 import { ADDRESS, FILE_MODE, GRANT_LIST, HARMLESS, OPENS, ordered, RESTRICTION, SERVERS } from './access.ts';
 import { allOnly, block, list, named, only, optional, withAccess } from './blocks.ts';
 import { checkRuleFilter, DELIMITER, FALLBACK, FRAME, HAS_TOPIC, QOS, TAG, TRACE } from './bridge-rule.ts';
 import type { Key } from './key.ts';
-import { digit, duration, flag, int, size, text, word } from './keys.ts';
+import { digit, duration, flag, int, masked, size, text, word } from './keys.ts';
 import { checkMode, ORIGINS, TLS_CLIENT, TLS_SERVER } from './listeners.ts';
 import type { Notation } from './notation.ts';
 import { PROXY_URL } from './outbound.ts';
@@ -323,7 +324,10 @@ function socketFile(url: string, scope: KeyScope): string | null {
 
 function urls(direction: string) {
   return list(
-    text({ file: 'socket', fileOf: socketFile, text: 'A URL.', doubt: bindHostProblem, check: checkNngUrl }),
+    masked(
+      maskUrl,
+      text({ file: 'socket', fileOf: socketFile, text: 'A URL.', doubt: bindHostProblem, check: checkNngUrl }),
+    ),
     {
       min: 1,
       single: true,

@@ -82,6 +82,10 @@ const BUSY_SITE = (hook: number): string => `listeners.tcp.bind = "127.0.0.1:0",
     forwards = [{ local_topic = "a/#", qos = 1 }]
   }
   bridges.nng.pub.out { enable = true, pub_url = "ipc://{dir}/out.ipc", forwards = [{ local_topic = "a/#" }] }
+  bridges.nng.pair.far { enable = true, mode = dial, pair_url = "ws://127.0.0.1:${hook}/sp?token=hush-dial" }
+  bridges.nng.pull.near { enable = true, pull_url = "ws://127.0.0.1:0/sp?token=hush-listen" }
+  tables.points { url = "http://127.0.0.1:${hook}/write?db=plant&u=writer&p=hush-influx", tags = [] }
+  rules.points { from = ["a/#"], set.t = "payload.t", to_table = points }
   rules.r { from = ["a/#"], where = "payload.t > 1", for = 1h, to = "alarm/{1}" }
   webhook {
     url = "http://127.0.0.1:${hook}/services/hush-path?token=hush-query", headers.authorization = hush-header
@@ -90,8 +94,8 @@ const BUSY_SITE = (hook: number): string => `listeners.tcp.bind = "127.0.0.1:0",
   tracing.url = "http://127.0.0.1:${hook}/hush-collector"`;
 /** What the parameters of a path name there, by the level before them. */
 const NAMES: Readonly<Record<string, readonly string[]>> = {
-  queues: ['mqtt:up', 'webhook', 'client:away'],
-  bridges: ['up', 'out'],
+  queues: ['mqtt:up', 'webhook', 'client:away', 'table:points'],
+  bridges: ['up', 'out', 'far', 'near'],
   switch: ['up'],
   rules: ['r'],
   clients: ['away', 'device'],
@@ -140,7 +144,8 @@ describe.skipIf(NOT_ROOT !== '')(`a second account of the machine${NOT_ROOT}`, (
     await device.publish('$delayed/999/a/2', 'hush-later');
     const publish = async (): Promise<void> => void (await device.publish('a/1', '{"t":2,"word":"hush"}'));
     await publish();
-    await expect.poll(async () => (await site.call('GET', '/queues/webhook')).data.problem).toContain('Cannot POST');
+    for (const queue of ['webhook', 'table:points'])
+      await expect.poll(async () => (await site.call('GET', `/queues/${queue}`)).data.problem).toContain('Cannot POST');
     const state = async (): Promise<unknown[]> => [
       site.config,
       site.gateway.bridges.list().map(({ state }) => state === 'disabled'),
@@ -163,6 +168,7 @@ describe.skipIf(NOT_ROOT !== '')(`a second account of the machine${NOT_ROOT}`, (
       calls.filter(({ call, status }) => !call.startsWith('GET') && status !== 403).map(({ call }) => call),
     ).toEqual(['nng/test', 'sparkplug/decode', 'login', 'logout'].map((path) => `POST /api/v4/${path}`));
     expect(answerTo('/retained/kept')).toContain('for all');
+    expect(answerTo('/nng/bridges/far')).toContain('/sp?token=***');
     expect(answerTo('/follow')).toContain('a/1');
     expect(answerTo('/config')).toMatch(/:\d+\/\*\*\*\?token=\*\*\*/);
     expect((await site.call('GET', '/config')).data.webhook.url).toContain('/services/hush-path?token=***');
