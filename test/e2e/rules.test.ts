@@ -444,7 +444,7 @@ describe('rules by REST and ctl', () => {
   });
   test('ctl takes samples in hexadecimal, and shows a result that is no text that way', async () => {
     await begin(`rules.sum { from = s, payload = bytes, window = 1h, value = "unpack(payload, 0, 'u8')", to = out }
-      rules.down { from = s, value = "fromHex(payload)", to = out }`);
+      rules.down { from = s, payload = text, value = "fromHex(payload)", to = out }`);
     const tried = (name: string, ...words: string[]) => ctl('rule', 'test', name, '--topic', 's', ...words);
     expect(await tried('sum', '--hex', '--payload', 'ff 00', '--payload', '01')).toContain('"count":2,"mean":128');
     expect(await tried('down', '--payload', 'ff00')).toMatch(/^hex +ff00$/m);

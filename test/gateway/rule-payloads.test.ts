@@ -1,9 +1,10 @@
 // One table of awkward payloads through every kind of rule. features/tables runs it through every database.
 import { connectAsync } from 'mqtt';
 import { expect, it, onTestFinished } from 'vitest';
-import { AWKWARD, BROKEN, earlierOf, GONE, LAST_VALUES, READING } from '../features/rules/awkward.ts';
+import { AWKWARD, BROKEN, earlierOf, GONE, LAST_VALUES, MEANT, READING } from '../features/rules/awkward.ts';
 import { FakeClock } from '../harness/clock.ts';
 import { testGateway } from '../harness/gateway.ts';
+import { Plant } from '../harness/plant.ts';
 import { until } from '../harness/wait.ts';
 
 const RULES = {
@@ -62,4 +63,28 @@ it('every kind of rule finds the same value in a payload', async () => {
   expect(made.gateway.rules.list().map(({ dropped }) => dropped.error)).toEqual(
     Object.keys(RULES).map((name) => broken + (name === 'window' ? bracketed : 0)),
   );
+});
+
+it('every kind of rule finds the value that the device meant', async () => {
+  const kinds = (expression: string): string[] => [
+    `set.v = "${expression}"`,
+    `value = "{'v': ${expression}}"`,
+    `each = "[${expression}]", set.v = item`,
+    `every = 10s, hold = 0, value = "${expression}", set.v = "payload.value"`,
+    `for = 5s, where = "dyn(${expression}) != null", set.v = "${expression}"`,
+    `window = 10s, value = "${expression}", set.v = last`,
+  ];
+  const rules = MEANT.flatMap(([expression], i) =>
+    kinds(expression).map((keys, kind) => `rules.r${i}-${kind} { from = "in/${i}", to = "out/${i}/${kind}", ${keys} }`),
+  );
+  const plant = await Plant.with(rules.join('\n'));
+  const desk = await plant.join('desk', 'out/#');
+  desk.publish(MEANT.map(([, payload], i) => ({ topic: `in/${i}`, payload, qos: 1, retain: false })));
+  await plant.run(12_000);
+  const last = new Map(desk.received.map(({ topic, payload }) => [topic, JSON.parse(String(payload)).v]));
+  const found = MEANT.map((_, i) => kinds('').map((_, kind) => last.get(`out/${i}/${kind}`) ?? null));
+  // A window takes text for the number that it spells.
+  const numberOf = (value: unknown): unknown =>
+    value !== null && Number.isFinite(Number(value)) ? Number(value) : null;
+  expect(found).toEqual(MEANT.map(([, , value]) => [...Array(5).fill(value), numberOf(value)]));
 });

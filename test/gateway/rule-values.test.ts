@@ -91,6 +91,25 @@ describe('every', () => {
     expect((await next()).at(-1)).toBe('out/a {"y":1}');
   });
 
+  it.each([
+    ['15s', []],
+    ['0', ['out/a {"x":1}']],
+  ])('with hold = %s, makes of a value that was retained a minute before its start %j', async (hold, samples) => {
+    const { send, next, change } = await line(`${EVERY}, hold = ${hold}, enable = false`);
+    await send('line/a/x', '1', 1, true);
+    await next(60);
+    await change(`${EVERY}, hold = ${hold}`);
+    expect(await next()).toEqual(samples);
+  });
+
+  it('gives the next rule a sample whose values exceed max_values only together', async () => {
+    const second = 'rules.s { from = "now/+", max_values = 100, value = "payload.temp", to = "out/{1}"';
+    const { send, next } = await line(`from = "line/+/+", every = 10s, hold = 0, to = "now/{1}" }\n${second}`);
+    for (const curve of ['x', 'y']) await send(`line/a/${curve}`, JSON.stringify(Array(90).fill(1)));
+    await send('line/a/temp', '81');
+    expect(await next()).toEqual(['out/a 81']);
+  });
+
   it('fills a field from a retained value once, and does not renew its hold', async () => {
     const { send, next, restart, change } = await line(`${EVERY}, hold = 15s, enable = false`);
     await send('line/a/x', '1', 1, true);
@@ -233,6 +252,46 @@ describe('for', () => {
     expect(await next(1)).toEqual([expect.stringContaining('"active":false')]);
     await restart('stop');
     expect(await next(70)).toEqual([]);
+  });
+
+  const WARM = 'from = "line/+", where = "double(payload.t) > 80", for = 1m, to = "out/{1}", set.v = active';
+  it.each(['{"battery":3}', '{"t":nan}', '{"t":"nan"}', '{"t":null}', '{"t":"unavailable"}', '{"t":'])(
+    'raises one alarm and no all-clear if every fourth message is %s',
+    async (gap) => {
+      const { send, next } = await line(WARM);
+      const reports = [];
+      for (let n = 1; n <= 12; n++) {
+        await send('line/a', n % 4 === 0 ? gap : '{"t":95}');
+        reports.push(...(await next(11)).map((report) => `${n} ${report}`));
+      }
+      expect(reports).toEqual(['6 out/a {"v":true}']);
+    },
+  );
+
+  it.each([
+    ['the next true reading raises the alarm', 40, '{"t":95}', 1],
+    ['a normal reading raises none', 40, '{"t":20}', 0],
+    ['a true reading after more than `for` begins a new wait', 70, '{"t":95}', 0],
+    ['so does one after the wait has been given up', 200, '{"t":95}', 0],
+  ])('if a wait ends without a reading, %s', async (_, seconds, payload, alarms) => {
+    const { send, next } = await line(WARM);
+    await send('line/a', '{"t":95}');
+    await next(30);
+    await send('line/a', '{"battery":3}');
+    expect(await next(seconds)).toEqual([]);
+    await send('line/a', payload);
+    expect(await next(1)).toHaveLength(alarms);
+    expect(await next(70)).toHaveLength(payload.includes('95') ? 1 - alarms : 0);
+  });
+
+  it.each([
+    [['{"t":95}', '{}'], 0],
+    [['{"t":95}', '{}', '{"t":95}'], 1],
+  ])('after %j and a crash, raises %d alarms', async (payloads, alarms) => {
+    const { send, next, restart } = await line(WARM);
+    for (const payload of payloads) await send('line/a', payload);
+    await restart('crash');
+    expect(await next(200)).toHaveLength(alarms);
   });
 
   it('reports once, stays through an error and a crash, and ends with the same since', async () => {

@@ -1,11 +1,12 @@
 // A time zone that Node.js reads otherwise than the system does.
 import { spawnSync } from 'node:child_process';
-import { existsSync } from 'node:fs';
+import { copyFileSync, existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { zoneProblem } from '../../src/features/rules/part/time-zone.ts';
 import { loadConfig } from '../../src/gateway/config/load.ts';
 import { installationWarnings } from '../../src/gateway/installation/installation.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { testGateway } from '../harness/gateway.ts';
 
 const ZONES = '/usr/share/zoneinfo';
@@ -17,8 +18,15 @@ function setZone(zone: string): void {
 }
 
 it.each([
-  ...['Europe/Berlin', ':Asia/Kolkata', 'UTC', 'Etc/GMT-3', 'EST5EDT', 'UTC0', 'CST-8'].map((zone) => [zone, null]),
+  ...['Europe/Berlin', ':Asia/Kolkata', 'UTC', 'GMT', 'Etc/GMT-3', 'EST5EDT', 'UTC0', 'CST-8'].map((zone) => [
+    zone,
+    null,
+  ]),
   ['America/New York', 'America/New_York'],
+  // Docker Compose leaves the quotes in a list of variables.
+  ['"Europe/Vienna"', 'Europe/Vienna'],
+  ["'Asia/Tokyo'", 'Asia/Tokyo'],
+  ['"Etc/GMT-3"', 'Europe/Berlin'],
   ['Europe-Vienna', 'Europe/Vienna'],
   // These get the general example, and no zone that is only spelt or abbreviated alike.
   ...['Asia/Beijing', 'JST', 'IST', 'PST', 'CST', 'BST'].map((zone) => [zone, 'Europe/Berlin']),
@@ -57,4 +65,19 @@ it.skipIf(!existsSync(ZONES) || !canMount)('notices a zone that is mounted after
   const words = ['-rm', process.execPath, '--import', 'tsx', '--input-type=module', '-e', script];
   const { stdout } = spawnSync('unshare', words, { env: { ...process.env, TZ: undefined }, encoding: 'utf8' });
   expect(stdout).toMatch(/^null\n.*the system in UTC\+05:45.*TZ=Asia\/Kath?mandu\n$/);
+});
+
+it.skipIf(!existsSync(`${ZONES}/America/Phoenix`) || process.platform !== 'linux').each([
+  ['newer rules', 'America/Phoenix', '2099a', /system in UTC-07:00, since Node.js has other rules .* TZ=\w+\//],
+  ['other rules of an unknown age', 'America/Phoenix', '', /Node.js has other rules/],
+  ['older rules', 'America/Phoenix', '2001a', /^null$/],
+  ['no such zone', '', '2099a', /^null$/],
+])('judges a zone for which the system has %s (needs tzdata on Linux)', (_, like, version, problem) => {
+  const folder = tempFolder();
+  mkdirSync(path.join(folder, 'America'));
+  if (like !== '') copyFileSync(path.join(ZONES, like), path.join(folder, 'America/Los_Angeles'));
+  if (version !== '') writeFileSync(path.join(folder, 'tzdata.zi'), `# version ${version}\n`);
+  vi.stubEnv('TZDIR', folder);
+  setZone('America/Los_Angeles');
+  expect(String(zoneProblem())).toMatch(problem);
 });

@@ -31,3 +31,15 @@ export const LAST_VALUES = AWKWARD.map(([, value]) => (value === BROKEN ? 7 : va
 export function earlierOf(value: AwkwardValue): string {
   return typeof value === 'string' ? 'before' : '7';
 }
+
+/** Values that it takes an expression to find. null: the expression fails, so there is no value. */
+export const MEANT: readonly (readonly [expression: string, payload: string, value: number | string | null])[] = [
+  ...['1.10', '12E45678', '89490200001234567890', '21.50'].map((text) => ['string(payload)', text, text] as const),
+  ['int(payload.v)', '{"v":""}', null],
+  ['millis(timestamp(payload.v))', '{"v":"04.01.2027 10:00:00.123"}', null],
+  ['timestamp(payload.v).getDayOfYear()', '{"v":"2027-07-01T12:00:00Z"}', 181],
+  ["unpack(fromHex(payload.v), 0, 'f32be')", '{"v":"4141999a"}', 12.1],
+  ["unpack(fromByteList(payload), 0, 'f32cdab')", '[153,154,65,65]', 12.1],
+  ['payload == 65535 ? null : round(payload)', '21.4', 21],
+  ['payload > 9 ? 5.5 : 6', '1', 6],
+];

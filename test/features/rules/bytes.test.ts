@@ -43,6 +43,15 @@ test.each([
   ["['off', 'on'][int(bits(2, 1, 1))]", 'on'],
   ["unpack(fromBase64('-_8'), 0, 'u16be') == unpack(fromBase64('+/8='), 0, 'u16be')", 'true'],
   ['timestamp(int(639350000000000000) / 10000 - 62135596800000)', '"2027-01-08T10:13:20.000Z"'],
+  ...[
+    ['u32be', '01020304'],
+    ['u32cdab', '03040102'],
+    ['i32badc', '02010403'],
+  ].map(([type, hex]) => [`unpack(fromHex('${hex}'), 0, '${type}')`, '16909060']),
+  ["unpack(fromHex('0708 0506 0304 0102'), 0, 'u64cdab') == 0x0102030405060708", 'true'],
+  ["unpack(fromHex('4141999a'), 0, 'f32be') > 12.1", 'false'],
+  ["unpack(fromHex('4f000001'), 0, 'f32be')", '2147483904'],
+  ["unpack(fromByteList([0, 248.0, 255u]), 1, 'u16be')", '63743'],
   ['[7 / 2, 7 / 2.0]', '[3,3.5]'],
   ["unpack(fromHex('0A 0b'), 0, 'u16le')", '2826'],
 ])('%s is %s', (value, result) => {
@@ -60,7 +69,12 @@ test.each([
   ...['60, 5', '0, 0', '-1, 2'].map((range) => [`bits(1, ${range})`, 'bits are counted from 0 to 63']),
   ...['A', 'AA=A', 'A AA', 'AA==='].map((text) => [`fromBase64('${text}')`, 'the text is not Base64']),
   ...['0', '0x01', 'zz'].map((text) => [`fromHex('${text}')`, 'not an even number of hexadecimal digits']),
-  ...['u16', 'u8le', 'f16le', 'U8', 'u12be'].map((type) => [`unpack(payload, 0, '${type}')`, 'refused: unpack() has']),
+  ...['u16', 'u8le', 'f16le', 'U8', 'u12be', 'u16cdab', 'u48badc'].map((type) => [
+    `unpack(payload, 0, '${type}')`,
+    'refused: unpack() has',
+  ]),
+  ...['[256]', '[-1]', '[1.5]', "['1']", '[null]', "'01'"].map((list) => [`fromByteList(${list})`, 'fromByteList()']),
+  ["unpack([1], 0, 'u8')", 'use fromByteList()'],
   ["unpack(rawPayload, 0, 'u8')", 'refused: rawPayload may be text'],
 ])('%s gives "%s"', (value, error) => {
   expect(resultsOf({ payload: 'bytes', value }, FRAME)).toEqual([expect.stringContaining(error)]);
@@ -91,4 +105,11 @@ test.each<[Partial<RuleOptions>, string]>([
 ])('the rule %j makes of broken JSON: %s', (keys, result) => {
   const value = 'type(payload) == map ? payload.a : payload';
   expect(resultsOf({ value, ...keys }, Buffer.from('{"a":'))).toEqual([result]);
+});
+
+test.each(['1200', '1E05', '0012', 'ff00'])('the hexadecimal payload %s is read with payload = text', (hex) => {
+  const value = "unpack(fromHex(payload), 0, 'u16be')";
+  const result = `${Number.parseInt(hex, 16)} application/json`;
+  expect(resultsOf({ value, payload: 'text' }, Buffer.from(hex))).toEqual([result]);
+  expect(resultsOf({ value, payload: 'json' }, Buffer.from(`"${hex}"`))).toEqual([result]);
 });

@@ -42,6 +42,25 @@ it.each([
   ['payload.l.map(x, x.b)', '{"l":[{"b":1,"\\u0063onstructor":"Ferrari"}]}', '[1]'],
   ['has(payload.a) && "a" in payload && size(payload) == 2', '{"a":1,"constructor":1}', 'true'],
   ['{"constructor": payload.a, "prototype": 2}', '{"a":1}', '{"constructor":1,"prototype":2}'],
+  ...['prototype', 'constructor', '__proto__'].map((state) => ['{payload.s: 1}', `{"s":"${state}"}`, `{"${state}":1}`]),
+  ['{payload.n: "on"}[1]', '{"n":1}', '"on"'],
+  ...['1.10', '2.0e3', '1E5', '0.10', '-0', '123456789012345678901234'].map((id) => ['string(payload)', id, `"${id}"`]),
+  ['string(payload)', ' 1.10\r\n\0', '"1.10"'],
+  ['string(payload)', '1.0', '"1"'],
+  ['string(payload + 0)', '1.10', '"1.1"'],
+  ['[2.5].map(payload, string(payload))', '1.10', '["2.5"]'],
+  ['int(payload.v)', '{"v":"0"}', '0'],
+  ...['Mon, 04 Jan 2027 10:00:00 GMT', 'January 4, 2027 10:00 UTC', '2027/01/04 11:00:00 +0100'].map((text) => [
+    'timestamp(payload)',
+    text,
+    '"2027-01-04T10:00:00.000Z"',
+  ]),
+  ['payload == 65535 ? null : round(payload)', '65535', 'null'],
+  ['payload != 65535 ? "on" : null', '1', '"on"'],
+  ['(payload > 9 ? 5.5 : 7) / 2', '1', '3.5'],
+  ['(payload > 9 ? 5.5 : 7u) / 2', '1', '3.5'],
+  ['(payload > 9 ? 5 : 7) / 2', '1', '3'],
+  ['(payload > 9 ? 5.5 : payload > 5 ? null : 7) / 2', '1', '3.5'],
 ])('%s of %s is %s', (expression, payload, value) => {
   expect(ruleOf({ set: [['v', expression]] }).run(payload)).toBe(`{"v":${value}}`);
 });
@@ -78,4 +97,22 @@ it.each([
     return changed !== null && changes.differs('t', changed);
   };
   expect(values.map(differs)).toEqual(passed);
+});
+
+it.each([
+  ...['int', 'uint'].map((to) => [`${to}(payload)`, '', 'the text is empty']),
+  ...[
+    '04.01.2027 10:00:00.123',
+    '01/04/2027 10:00:00.123',
+    '04-01-2027 10:00:00 +0100',
+    '04.01.27 10:00:00.123 GMT',
+  ].map((text) => ['timestamp(payload)', text, 'timestamp() takes ISO 8601']),
+  ['(payload > 9 ? 5.5 : null) + 1.0', '1', 'no such overload'],
+  ['payload > 9 ? 5.5 : 9007199254740993', '1', 'too large to stand beside a double'],
+])('%s of "%s" fails', (expression, payload, error) => {
+  expect(ruleOf({ set: [['v', expression]] }).run(payload)).toContain(error);
+});
+
+it.each(['payload > 9 ? 5.5 : "six"', 'payload > 9 ? null : (payload > 5 ? 1 : "one")'])('%s is refused', (value) => {
+  expect(() => ruleOf({ value })).toThrow(/branches/);
 });

@@ -425,3 +425,11 @@ test('windows that open do not hold up the batches of those that are due', async
   }
   expect(sent).toBe(2000);
 });
+
+test('an item whose results would have the topic of another item is an error', async () => {
+  const rule = { from: ['in'], each: 'payload', windowMs: 1000, set: [['v', 'last']] as const, to: 'out/{key}' };
+  const rig = await RuleRig.withWindows([rule]);
+  rig.publish('in', { 'I/O': 1, I_O: 2, 'A/B': 3 });
+  rig.clock.advance(3000);
+  expect([rig.results().sort(), rig.status()?.dropped]).toEqual([['out/A_B {"v":3}', 'out/I_O {"v":2}'], { error: 1 }]);
+});

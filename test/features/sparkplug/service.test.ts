@@ -199,6 +199,13 @@ it('births are retained as certificates', async () => {
   await expect.poll(() => seen).toEqual([PLANT[1][1]]);
 });
 
+it('a birth that cannot be read removes the certificate of the one before it', async () => {
+  const { watch, client } = await plant('sparkplug.certificates = true');
+  const { seen } = await watch(`$sparkplug/certificates/${PLANT[1][0]}`);
+  await client.publishAsync(PLANT[1][0], Buffer.from([0x12, 9]), { qos: 1 });
+  await expect.poll(() => seen).toEqual([PLANT[1][1], Buffer.alloc(0)]);
+});
+
 it('listed values are exported from a reload on, until the death, and within max_series', async () => {
   const { series, send, folder, gateway } = await plant();
   expect([series('value').length, series('online').length]).toEqual([0, 3]);

@@ -9,7 +9,7 @@ import { freePort } from '../../harness/port.ts';
 import { Random } from '../../harness/random.ts';
 import { rounds } from '../../harness/rounds.ts';
 import { until } from '../../harness/wait.ts';
-import { AWKWARD, BROKEN, GONE, READING } from '../rules/awkward.ts';
+import { AWKWARD, BROKEN, GONE, MEANT, READING } from '../rules/awkward.ts';
 import { numbers, readings, type TableBench, tableBench, tableConf } from './bench.ts';
 import { examine } from './contract.ts';
 import { InfluxStandIn, TOKEN } from './influx-stand-in.ts';
@@ -236,6 +236,34 @@ describe.skipIf(!hasInflux)('a table (needs influxd)', () => {
     const found = AWKWARD.map((_, i) => points.find(({ d }) => d === String(i))).map((one) => one?.n ?? one?.s);
     expect(found).toEqual(AWKWARD.map(([, value]) => (value === GONE || value === BROKEN ? undefined : value)));
     expect(await bench.reasons('awkward')).toHaveLength(AWKWARD.filter(([, value]) => value === BROKEN).length);
+  });
+
+  it('stores the value that the device meant', async () => {
+    const rules = MEANT.map(([source], i) => `rules.r${i} { from = m${i}, to_table = meant, set.v${i} = "${source}" }`);
+    await bench.use(`tables.meant { url = "${influx.url}", tags = [] }\n${rules.join('\n')}`);
+    for (const [i, [, payload]] of MEANT.entries()) await bench.send(`m${i}`, [payload]);
+    await bench.drained('meant');
+    const fields = Object.assign({}, ...(await pointsOf('meant')));
+    expect(MEANT.map((_, i) => fields[`v${i}`] ?? null)).toEqual(MEANT.map(([, , value]) => value));
+  });
+
+  it('without set, keeps a counter of four bytes, and the fields of JSON that is padded with zeros', async () => {
+    await use('padded', '');
+    await bench.send('padded', ['A\0\0\0', '{"a":1}\0\0']);
+    await bench.drained('padded');
+    expect(await pointsOf('padded')).toMatchObject([{ payload: '\\x41000000' }, { a: 1 }]);
+  });
+
+  it.each([
+    ['nameless', '', 'tags = []', [{ topic: 'pump/a' }, { topic: 'pump/b' }]],
+    ['tagged', ', d = topic', 'tags = [d]', [{ d: 'pump/a' }, { d: 'pump/b' }]],
+  ])('tells apart the samples of two pumps that are %s', async (table, set, tags, names) => {
+    await bench.use(`tables.${table} { url = "${influx.url}", ${tags} }
+      rules.r { from = "line/+/+", every = 1s, hold = 0, to = "pump/{1}", to_table = ${table}, set { "*" = payload${set} } }`);
+    for (const pump of ['a', 'b']) await bench.send(`line/${pump}/bar`, ['2']);
+    const distinct = async () => [...new Set((await pointsOf(table)).map((one) => JSON.stringify(one)))].sort();
+    await until(async () => (await distinct()).length === 2);
+    expect((await distinct()).map((one) => JSON.parse(one))).toEqual(names.map((name) => ({ bar: 2, ...name })));
   });
 
   it('names once each field that a number in quotes has made one of text', async () => {

@@ -61,6 +61,7 @@ describe('what an earlier release has stored', () => {
     `auth.password.pump = "${SECRET}"`,
     `${UPLINK}, bridges.mqtt.up { username = a, password = "${SECRET}" }`,
     'auth.no_match = deny',
+    'rules.r { from = a, to = b, value = "fromHex(payload)" }',
     'auth.acl.rules = [{ permit = allow, username = a }]',
     'auth.http_auth.super_req.url = "http://127.0.0.1:1"',
     'auth.jwt.jwks_url = "https://id.example.org/keys"',

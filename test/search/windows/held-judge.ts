@@ -107,9 +107,18 @@ function* judgeAlarms({ changes, results, uptimes }: HeldStory, machine: number)
   const reports = results.filter(({ topic }) => topic === `out/hot/${machine}`);
   const isHot = (i: number): boolean => Number(temps[i]?.value) >= HOT;
   let isActive = false;
-  let first = 0;
-  for (const [i, { value }] of temps.entries()) {
-    if (!isHot(i - 1)) first = i;
+  /** The readings with which the wait can have begun at the earliest, and has begun at the latest. */
+  let [earliest, latest] = [0, 0];
+  for (const [i, { value, sentMs, ackedMs }] of temps.entries()) {
+    // A wait goes on through messages without a reading, if the next reading comes within FOR_MS and before a restart.
+    const before = temps.findLastIndex((one, at) => at < i && typeof one.value === 'number');
+    const gap = before === i - 1 ? null : temps[before + 1];
+    const maySpan = gap === null || sentMs - gap.ackedMs <= FOR_MS;
+    const isUp = ({ fromMs, untilMs }: HeldStory['uptimes'][number]): boolean =>
+      gap !== null && fromMs <= gap.sentMs && ackedMs <= untilMs;
+    const mustSpan = gap === null || (ackedMs - gap.sentMs <= FOR_MS && uptimes.some(isUp));
+    if (isHot(i) && !(isHot(before) && maySpan)) earliest = i;
+    if (isHot(i) && !(isHot(before) && mustSpan)) latest = i;
     const isReported = reports[0]?.fields.n === value && reports[0].fields.active === !isActive;
     if (isActive && typeof value === 'number' && !isHot(i)) {
       if (isReported) reports.shift();
@@ -117,10 +126,10 @@ function* judgeAlarms({ changes, results, uptimes }: HeldStory, machine: number)
       isActive = false;
     } else if (!isActive && isHot(i) && isReported) {
       const endMs = Math.min(reports.shift()?.atMs ?? 0, temps[i + 1]?.ackedMs ?? Infinity);
-      if (endMs - temps[first].sentMs < FOR_MS) yield `hot/${machine}: the alarm of ${value} is early`;
+      if (endMs - temps[earliest].sentMs < FOR_MS) yield `hot/${machine}: the alarm of ${value} is early`;
       isActive = true;
     } else if (!isActive && isHot(i)) {
-      const [beganMs, endMs] = [temps[first].ackedMs, temps[i + 1]?.sentMs ?? Infinity];
+      const [beganMs, endMs] = [temps[latest].ackedMs, temps[i + 1]?.sentMs ?? Infinity];
       if (
         uptimes.some(({ fromMs, untilMs }) => Math.min(untilMs, endMs) - Math.max(fromMs, beganMs) > FOR_MS + REPORT_MS)
       )

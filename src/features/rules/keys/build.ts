@@ -26,6 +26,7 @@ const MINUTE_MS = 60_000;
 /** `payload` itself or a method of it, but no field. */
 const WHOLE_PAYLOAD = /\bpayload\b(?:\.\w+\(|(?![.[]))/;
 const STRING_LITERAL = /(['"])(.*?)\1/g;
+const DECODED_PAYLOAD = /\bfrom(?:Hex|Base64)\(\s*payload\s*\)/;
 
 /** Whether a connection to this loopback address reaches the gateway's own broker. */
 type OwnAddressTest = (server: BrokerUrl) => boolean;
@@ -92,6 +93,7 @@ export function buildRule(name: string, block: ValueOf<typeof RULE>, sink: Sink)
   else if (rule.to === '' && targetsOf(rule).length === 0) sink.refuse(block, 'to', PHRASES.needsTarget);
   checkKind(rule, block, sink);
   checkWords(rule, block, sink);
+  checkDecoding(rule, block, sink);
   if (rule.windowMs > 0) checkWindow(rule, block, sink);
   else if (rule.everyMs > 0) checkEvery(rule, block, sink);
   else if (rule.forMs > 0) checkFor(rule, block, sink);
@@ -147,6 +149,17 @@ function checkWords(rule: RuleKeys, block: object, sink: Sink): void {
     const word = texts.map((match) => match[2]).find(isBareNonNumber);
     if (word !== undefined)
       sink.doubt(block, key, `the payload ${word} is read as null; to read it as text, write payload = text`);
+  }
+}
+
+/** Text in hexadecimal or Base64 is lost whenever it happens to be a JSON number. */
+function checkDecoding({ payload, each, where, changed, value, time, set }: RuleKeys, block: object, sink: Sink): void {
+  if (payload === 'text' || payload === 'json') return;
+  const advice = 'needs payload = text, since 1200 would be read as a number; for text in quotes, write payload = json';
+  const sources = [...Object.entries({ each, where, changed, value, time }), ...set.map(([, one]) => ['set', one])];
+  for (const [key, source] of sources) {
+    const call = DECODED_PAYLOAD.exec(source.replace(STRING_LITERAL, ''))?.[0];
+    if (call !== undefined) sink.refuseUnlessStored(block, key, `${call} ${advice}`);
   }
 }
 
