@@ -97,6 +97,12 @@ export class RowError extends Error {
   }
 }
 
+/** The statement that writes one row; `upsert` is null for an INSERT. */
+export interface RowStatement {
+  readonly row: BoundRow;
+  readonly upsert: Upsert | null;
+}
+
 export type TableRight = 'create' | 'insert' | 'update' | 'alter' | 'delete';
 
 /** It connects when it has to. Every call ends within a time limit, and none is made while another is under way. */
@@ -116,6 +122,11 @@ export interface TableDatabase {
   insert(rows: readonly BoundRow[]): Promise<void>;
   /** Runs them durably and in order. After a RowError, the earlier ones may have taken effect. */
   upsert(upserts: readonly Upsert[]): Promise<void>;
+  /**
+   * Runs them in order, in one transaction, without a round trip for each row. A statement that fails on its row costs
+   * no other. Returns for each its error, or null. After a RowError of its own, none of the rows is written.
+   */
+  writeEach?(statements: readonly RowStatement[]): Promise<(RowError | null)[]>;
   /** These columns, as text, of the rows that have one of the keys. None if the database objects to one of the keys. */
   lookUp(
     key: readonly DatabaseColumn[],

@@ -70,6 +70,23 @@ export class MysqlConnection {
     );
   }
 
+  /** Sends INSERTs in one request. The server stops at the first that fails. `count` says how many have succeeded. */
+  async runMany(statements: readonly string[]): Promise<{ count: number; error: MysqlFailure | null }> {
+    const link = await this.connect();
+    const sql = statements.join(';');
+    let count = 0;
+    let lost = (): void => {};
+    const error = await this.ask<null>(link, SERVER_LIMITS.answerMs + Math.floor(sql.length / SLOW_LINE), (done) => {
+      // A callback would get no count with its error, and the events do not report a connection that ends.
+      lost = () => done(new Error('the connection was closed'), null);
+      link.socket.once('close', lost);
+      const query = link.client.query(sql).on('result', () => count++);
+      query.on('error', (failure) => done(failure, null)).on('end', () => done(null, null));
+    }).catch((failure: MysqlFailure) => failure);
+    link.socket.off('close', lost);
+    return { count, error };
+  }
+
   /** Throws if the statement could not run, as for lack of rights. Does not run it. */
   async validate(sql: string): Promise<void> {
     const link = await this.connect();
@@ -178,6 +195,7 @@ export class MysqlConnection {
       maxPreparedStatements: PREPARED_STATEMENTS,
       // Elsewhere, anybody on the way could send a key of their own, and read the password.
       allowPublicKeyRetrieval: host.startsWith('/') || isLoopback(host),
+      multipleStatements: true,
       trace: false,
     });
     const link = { client, socket };

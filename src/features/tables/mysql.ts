@@ -9,6 +9,7 @@ import {
   needOf,
   type RowCondition,
   RowError,
+  type RowStatement,
   rowAt,
   rowAtMs,
   SERVER_LIMITS,
@@ -21,7 +22,7 @@ import {
   whereOf,
 } from './database.ts';
 import { bytesOf, MysqlConnection, type MysqlFailure } from './mysql-connection.ts';
-import { assignedBy, assignment, keyOf, replaces, tuplesOf, type Upsert } from './newest.ts';
+import { assignedBy, assignment, keyOf, replaces, tuplesOf, type Upsert, type UpsertDialect } from './newest.ts';
 
 /** Data exception, integrity constraint, check option, and a trigger's SIGNAL. */
 const REFUSED_STATES = /^(22|23|44|45)/;
@@ -49,6 +50,9 @@ const CHANGED: readonly number[] = [NO_TABLE, 1054, 1050, COLUMN_EXISTS];
 const DENIED: readonly number[] = [1142, 1143];
 /** The engines that cannot roll a statement back. */
 const NOT_ATOMIC = /\bENGINE=(?:MyISAM|MRG_MyISAM|Aria|MEMORY|CSV|ARCHIVE)\b/i;
+const TOO_LARGE = "the row is larger than the server's max_allowed_packet";
+/** In a request of several statements. Those behind a refused one are sent again. */
+const REQUEST_ROWS = 100;
 /** For the head of a request. */
 const SPARE_BYTES = 1024;
 /** MySQL has no limit for idle transactions alone, so the one for idle connections is short during a transaction. */
@@ -150,6 +154,30 @@ class MysqlTable implements TableDatabase {
     for (const upsert of upserts) await this.write(upsert.rows, upsert);
   }
 
+  async writeEach(statements: readonly RowStatement[]): Promise<(RowError | null)[]> {
+    const texts = statements.map(({ row, upsert }) => this.statementOf([row], upsert, literalOf));
+    const errors: (RowError | null)[] = [];
+    await this.connection.connect();
+    if (!texts.every((text) => this.takes([text]))) throw new RowError('refused', TOO_LARGE);
+    await this.transact([], null, async () => {
+      while (errors.length < texts.length) {
+        const next = texts.slice(errors.length, errors.length + REQUEST_ROWS);
+        while (!this.takes(next)) next.pop();
+        const { count, error } = await this.connection.runMany(next);
+        errors.push(...Array<null>(count).fill(null));
+        if (error === null) continue;
+        // The server has undone only this statement, and the transaction goes on.
+        const { row, upsert } = statements[errors.length];
+        const refusal = rowErrorOf(error, [row], upsert);
+        if (refusal === null) throw asChanged(error);
+        errors.push(refusal);
+      }
+      const written = statements.flatMap(({ row }, i) => (errors[i] === null ? row : []));
+      await this.checkOwnRows(written, statements[0].upsert);
+    });
+    return errors;
+  }
+
   async lookUp(
     key: readonly DatabaseColumn[],
     keys: readonly (readonly BoundValue[])[],
@@ -226,32 +254,35 @@ class MysqlTable implements TableDatabase {
   }
 
   private async write(rows: readonly BoundRow[], upsert: Upsert | null): Promise<void> {
-    const { connection } = this;
     const values: BoundValue[] = [];
-    const { columns, tuples } = tuplesOf(rows, upsert, this.table, { quote: ticked, bind: binding(values) });
-    const end = upsert === null ? '' : onDuplicate(upsert, values);
-    await connection.connect();
-    if (!this.takes(values)) throw new RowError('refused', "the row is larger than the server's max_allowed_packet");
-    const sql = `INSERT INTO ${this.table} (${columns.map(({ name }) => ticked(name))}) VALUES ${tuples} ${end}`;
-    // With a commit of its own, a statement that hangs is rolled back when we give it up.
-    await connection.run(BEGIN);
-    let isRight: boolean;
-    try {
+    const sql = this.statementOf(rows, upsert, binding(values));
+    await this.connection.connect();
+    if (!this.takes(values)) throw new RowError('refused', TOO_LARGE);
+    await this.transact(rows, upsert, async () => {
       await this.run(sql, values);
-      isRight = upsert === null || (await this.hasOwnRows(upsert));
-      await this.end(isRight ? 'COMMIT' : 'ROLLBACK');
+      await this.checkOwnRows(rows, upsert);
+    });
+  }
+
+  private statementOf(rows: readonly BoundRow[], upsert: Upsert | null, bind: UpsertDialect['bind']): string {
+    const { columns, tuples } = tuplesOf(rows, upsert, this.table, { quote: ticked, bind });
+    const end = upsert === null ? '' : onDuplicate(upsert, bind);
+    return `INSERT INTO ${this.table} (${columns.map(({ name }) => ticked(name))}) VALUES ${tuples} ${end}`;
+  }
+
+  /** With a commit of its own, a statement that hangs is rolled back when we give it up. */
+  private async transact(rows: readonly BoundRow[], upsert: Upsert | null, work: () => Promise<void>): Promise<void> {
+    await this.connection.run(BEGIN);
+    try {
+      await work();
+      await this.end('COMMIT');
     } catch (error) {
-      const { errno = 0, message } = error as MysqlFailure;
-      // The subquery of a copied column compares the key before the INSERT has tried to store it.
-      if (!isRefusal(error) && !(upsert?.copied.length && MIXED_COLLATIONS.includes(errno))) {
-        connection.drop();
-        throw error;
-      }
-      await this.end('ROLLBACK');
-      const isRepeat = errno === DUPLICATE && rows.some(({ jobId }) => jobId !== null && message.includes(jobId));
-      throw new RowError(isRepeat ? 'repeat' : 'refused', message);
+      const isOwn = error instanceof RowError && error.fault === 'refused';
+      const refusal = isOwn ? error : rowErrorOf(error as MysqlFailure, rows, upsert);
+      if (refusal === null) this.connection.drop();
+      else await this.end('ROLLBACK');
+      throw refusal ?? error;
     }
-    if (!isRight) throw new RowError('refused', OTHER_KEY);
   }
 
   /** At a larger statement, the server would close the connection, which looks like an outage. */
@@ -259,16 +290,20 @@ class MysqlTable implements TableDatabase {
     return values.length <= SERVER_LIMITS.parameters && bytesOf(values) + SPARE_BYTES <= this.connection.maxPacketBytes;
   }
 
-  /** Whether each key has its row. MySQL also replaces a row that is equal by its collation, or in another index. */
-  private async hasOwnRows({ rows, key }: Upsert): Promise<boolean> {
-    const keys = rows.map((row) => keyOf(row, key).map((value, i) => boundOf(value, key[i])));
+  /** Throws unless each key has its row. MySQL also replaces one that is equal by collation, or in another index. */
+  private async checkOwnRows(rows: readonly BoundRow[], upsert: Upsert | null): Promise<void> {
+    if (upsert === null || rows.length === 0) return;
+    const { key } = upsert;
+    const all = rows.map((row) => keyOf(row, key).map((value, i) => boundOf(value, key[i])));
+    const keys = [...new Map(all.map((values) => [JSON.stringify(values.map(String)), values])).values()];
     const names = key.map(({ name }) => ticked(name));
     const sql = `SELECT ${names} FROM ${this.table} WHERE (${names}) IN (${keys.map(() => `(${key.map(() => '?')})`)})`;
     const found = await this.run<Record<string, unknown>>(sql, keys.flat());
     const spelling = (values: readonly unknown[]): string =>
       JSON.stringify(values.filter((_, i) => key[i].kind === 'text'));
     const wanted = new Set(keys.map(spelling));
-    return found.length === rows.length && found.every((row) => wanted.has(spelling(key.map(({ name }) => row[name]))));
+    const isOwn = (row: Record<string, unknown>): boolean => wanted.has(spelling(key.map(({ name }) => row[name])));
+    if (found.length !== keys.length || !found.every(isOwn)) throw new RowError('refused', OTHER_KEY);
   }
 
   private async keyType(key: readonly string[]): Promise<string> {
@@ -292,8 +327,7 @@ class MysqlTable implements TableDatabase {
     try {
       return await this.connection.run<R>(sql, values, limitMs);
     } catch (error) {
-      const { errno = 0, message } = error as MysqlFailure;
-      throw CHANGED.includes(errno) ? new RowError('changed', message) : error;
+      throw asChanged(error as MysqlFailure);
     }
   }
 }
@@ -302,10 +336,10 @@ export function openMysql(settings: ServerSettings, clock: Clock): TableDatabase
   return new MysqlTable(settings, clock);
 }
 
-/** The end of the INSERT. Adds its parameters to `values`. */
-function onDuplicate(upsert: Upsert, values: BoundValue[]): string {
+/** The end of the INSERT. */
+function onDuplicate(upsert: Upsert, bind: UpsertDialect['bind']): string {
   const fresh = (name: string): string => `VALUES(${ticked(name)})`;
-  const dialect = { quote: ticked, stored: ticked, fresh, bind: binding(values) };
+  const dialect = { quote: ticked, stored: ticked, fresh, bind };
   const assignments = assignedBy(upsert).map((column) => {
     const old = ticked(column.name);
     return `${old} = IF(${replaces(upsert, dialect)}, ${assignment(upsert, column, dialect)}, ${old})`;
@@ -319,6 +353,29 @@ function binding(values: BoundValue[]): (value: BoundValue, column: DatabaseColu
     values.push(boundOf(value, column));
     return '?';
   };
+}
+
+/** A request of several statements cannot have placeholders. Text in hexadecimal needs no escapes. */
+function literalOf(given: BoundValue, column: DatabaseColumn): string {
+  const value = boundOf(given, column);
+  if (value === null) return 'NULL';
+  // The library binds a number as a double, and a bigint as text.
+  if (typeof value === 'number') return value.toExponential();
+  const hex = Buffer.from(typeof value === 'bigint' ? String(value) : value).toString('hex');
+  return `${value instanceof Uint8Array ? '_binary' : '_utf8mb4'} X'${hex}'`;
+}
+
+/** null if the error is not the fault of one of these rows. */
+function rowErrorOf(error: MysqlFailure, rows: readonly BoundRow[], upsert: Upsert | null): RowError | null {
+  const { errno = 0, message } = error;
+  // The subquery of a copied column compares the key before the INSERT has tried to store it.
+  if (!isRefusal(error) && !(upsert?.copied.length && MIXED_COLLATIONS.includes(errno))) return null;
+  const isRepeat = errno === DUPLICATE && rows.some(({ jobId }) => jobId !== null && message.includes(jobId));
+  return new RowError(isRepeat ? 'repeat' : 'refused', message);
+}
+
+function asChanged(error: MysqlFailure): MysqlFailure {
+  return CHANGED.includes(error.errno ?? 0) ? new RowError('changed', error.message) : error;
 }
 
 function isRefusal(error: unknown): boolean {

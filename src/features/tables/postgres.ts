@@ -12,6 +12,7 @@ import {
   quoted,
   type RowCondition,
   RowError,
+  type RowStatement,
   rowAt,
   rowAtMs,
   SERVER_LIMITS,
@@ -84,6 +85,12 @@ const KINDS: Readonly<Record<string, Omit<DatabaseColumn, 'name'>>> = {
   numeric: { kind: 'decimal' },
 };
 
+type ServerError = Partial<Record<'code' | 'constraint' | 'message' | 'routine', string>>;
+
+interface ReturnedRow {
+  readonly serial: string | null;
+}
+
 interface CatalogColumn {
   readonly name: string;
   readonly type: string;
@@ -130,7 +137,8 @@ class PostgresTable implements TableDatabase {
     const env = password === null ? process.env : { ...process.env, PGPASSWORD: password };
     const { connectMs } = SERVER_LIMITS;
     const names = table.split('.');
-    this.connection = new PostgresConnection({ url, passwordFile, env, tls, clock, connectMs, settings: SETTINGS });
+    const options = { url, passwordFile, env, tls, clock, connectMs };
+    this.connection = new PostgresConnection({ ...options, settings: SETTINGS, pipeline: true });
     this.table = names.map(quoted).join('.');
     this.spellings = new Set([this.table, this.table.toLowerCase()]);
     this.schema = names.length > 1 ? names[0] : null;
@@ -187,6 +195,20 @@ class PostgresTable implements TableDatabase {
 
   async upsert(upserts: readonly Upsert[]): Promise<void> {
     for (const upsert of upserts) await this.write(upsert.rows, upsert);
+  }
+
+  async writeEach(statements: readonly RowStatement[]): Promise<(RowError | null)[]> {
+    const { answerMs, idleSeconds } = SERVER_LIMITS;
+    const queries = statements.map(({ row, upsert }) => this.queryOf([row], upsert));
+    const results = await this.writing(
+      this.connection.transactEach<ReturnedRow>(queries, isRefusal, answerMs, idleSeconds),
+    );
+    const errors: (RowError | null)[] = [];
+    for (const result of results) {
+      if (Array.isArray(result) && this.watched !== null) this.watched.last = result[0]?.serial ?? null;
+      errors.push(Array.isArray(result) ? null : await this.rowErrorOf(result));
+    }
+    return errors;
   }
 
   async lookUp(
@@ -264,6 +286,13 @@ class PostgresTable implements TableDatabase {
   }
 
   private async write(rows: readonly BoundRow[], upsert: Upsert | null): Promise<void> {
+    const { text, values } = this.queryOf(rows, upsert);
+    const { answerMs, idleSeconds } = SERVER_LIMITS;
+    const given = await this.writing(this.connection.transact<ReturnedRow>(text, values, answerMs, idleSeconds));
+    if (this.watched !== null) this.watched.last = given.at(-1)?.serial ?? null;
+  }
+
+  private queryOf(rows: readonly BoundRow[], upsert: Upsert | null): { text: string; values: BoundValue[] } {
     const values: BoundValue[] = [];
     const dialect = {
       quote: quoted,
@@ -278,22 +307,25 @@ class PostgresTable implements TableDatabase {
     if (values.length > SERVER_LIMITS.parameters) throw new RowError('refused', 'too many values');
     const { watched } = this;
     const returning = watched === null ? '' : `RETURNING ${quoted(watched.name)}::text AS serial`;
+    const overriding = columns.some(({ isKept }) => isKept) ? 'OVERRIDING SYSTEM VALUE' : '';
+    const text = `INSERT INTO ${this.table} AS stored ${names} ${overriding} VALUES ${lists} ${end} ${returning}`;
+    return { text, values };
+  }
+
+  /** Throws RowError if the server objects to a row. */
+  private async writing<T>(transaction: Promise<T>): Promise<T> {
     try {
-      const overriding = columns.some(({ isKept }) => isKept) ? 'OVERRIDING SYSTEM VALUE' : '';
-      const sql = `INSERT INTO ${this.table} AS stored ${names} ${overriding} VALUES ${lists} ${end} ${returning}`;
-      const { answerMs, idleSeconds } = SERVER_LIMITS;
-      const given = await changing(
-        this.connection.transact<{ serial: string | null }>(sql, values, answerMs, idleSeconds),
-      );
-      if (watched !== null) watched.last = given.at(-1)?.serial ?? null;
+      return await changing(transaction);
     } catch (error) {
       // The column, or our right to read it, may be gone.
       this.watched = null;
-      const { code = '', constraint = '', message = '', routine } = causeOf(error);
-      if (!REFUSED.test(code) && routine !== ROW_POLICY) throw error;
-      const isRepeat = code === UNIQUE_VIOLATION && (await this.isJobIndex(constraint));
-      throw new RowError(isRepeat ? 'repeat' : 'refused', message);
+      throw isRefusal(causeOf(error)) ? await this.rowErrorOf(causeOf(error)) : error;
     }
+  }
+
+  private async rowErrorOf({ code, constraint = '', message = '' }: ServerError): Promise<RowError> {
+    const isRepeat = code === UNIQUE_VIOLATION && (await this.isJobIndex(constraint));
+    return new RowError(isRepeat ? 'repeat' : 'refused', message);
   }
 
   /** Adds the values of the conditions to `values`. */
@@ -343,8 +375,12 @@ function changing<T>(statement: Promise<T>): Promise<T> {
   });
 }
 
+function isRefusal({ code = '', routine }: ServerError): boolean {
+  return REFUSED.test(code) || routine === ROW_POLICY;
+}
+
 /** The server's own error, if it has certainly rolled the statement back. */
-function causeOf(error: unknown): Partial<Record<'code' | 'constraint' | 'message' | 'routine', string>> {
+function causeOf(error: unknown): ServerError {
   return error instanceof PostgresError && error.fault !== 'doubt' && error.cause instanceof Error ? error.cause : {};
 }
 

@@ -8,6 +8,7 @@ import { loadConfig } from '../../../src/gateway/config/load.ts';
 import { Authority } from '../../harness/certificates.ts';
 import { tempFolder } from '../../harness/folders.ts';
 import { until } from '../../harness/wait.ts';
+import { MEANT } from '../rules/awkward.ts';
 import { numbers, readings, type TableBench, tableBench, tableConf } from './bench.ts';
 import type { TestDatabase } from './databases.ts';
 import { CommitRelay } from './relay.ts';
@@ -70,15 +71,29 @@ export function tableContract(rig: TableRig): void {
     const { bench, db } = rig;
     await use('sent', '');
     const texts = ['21.50', '{ "a" : 1 }', 'the pump\'s \\ "valve"; --', '温度 🌡', '', 'x'.repeat(70_000)];
-    await bench.send('sent', [...texts, 'ON\0', Buffer.from([0xff, 0]), Buffer.from([21, 0])]);
+    const binary = ['ff00', '1500', '41000000', '00000000', '00', '3132000000000000', '7b220000'];
+    await bench.send('sent', [...texts, 'ON\0', '{"a":1}\0\0', ...binary.map((hex) => Buffer.from(hex, 'hex'))]);
     await bench.drained('sent');
-    const rows = await db.sql('SELECT topic, payload FROM sent ORDER BY rowid LIMIT 7');
-    expect(rows).toEqual([...texts, 'ON'].map((text) => ['sent', text]));
+    const rows = await db.sql('SELECT topic, payload FROM sent ORDER BY rowid LIMIT 8');
+    expect(rows).toEqual([...texts, 'ON', '{"a":1}'].map((text) => ['sent', text]));
     // Only SQLite keeps bytes in a column of text.
     const rest = await db.sql(
       `SELECT ${db.server ? 'payload' : `'\\x' || ${db.dialect.hex('payload')}`} FROM sent ORDER BY rowid`,
     );
-    expect(rest.slice(7)).toEqual([['\\xff00'], ['\\x1500']]);
+    expect(rest.slice(8)).toEqual(binary.map((hex) => [`\\x${hex}`]));
+  });
+
+  it('stores the value that the device meant', async () => {
+    const { bench, db } = rig;
+    const columnOf = (i: number): string => (typeof MEANT[i][2] === 'string' ? 's' : 'n');
+    const rules = MEANT.map(
+      ([source], i) => `rules.r${i} { from = m${i}, to_table = meant, set.${columnOf(i)} = "${source}" }`,
+    );
+    await bench.use(`tables.meant { ${db.keys()}, commit_interval = 5ms }\n${rules.join('\n')}`);
+    for (const [i, [, payload]] of MEANT.entries()) await bench.send(`m${i}`, [payload]);
+    await bench.drained('meant');
+    const rows = await db.sql('SELECT s, n FROM meant ORDER BY rowid');
+    expect(rows.map(([s, n]) => s ?? (n === null ? null : Number(n)))).toEqual(MEANT.map(([, , value]) => value));
   });
 
   it('chooses types in which nothing is rounded', async () => {
@@ -352,6 +367,50 @@ export function serverContract(rig: TableRig): void {
     }
     expect(relay.lost).toBeGreaterThanOrEqual(2);
     expect(await bench.reasons('doubted')).toEqual([]);
+  });
+
+  it.each(['rows', 'keys'])('needs few round trips for devices that its list lacks, in a table of %s', async (kind) => {
+    const { bench, db } = rig;
+    const relay = await CommitRelay.to(server());
+    onTestFinished(() => relay.close());
+    const [table, isKeyed] = [`listed_${kind}`, kind === 'keys'];
+    const isKnown = (d: number): boolean => d % 11 !== 3;
+    await db.sql(`CREATE TABLE of_${kind} (d INTEGER PRIMARY KEY)`);
+    await db.sql(`INSERT INTO of_${kind} VALUES ${numbers(0, 55).flatMap((d) => (isKnown(d) ? `(${d})` : []))}`);
+    await db.sql(`CREATE TABLE ${table} (id ${db.dialect.serial} PRIMARY KEY, job_id VARCHAR(40) UNIQUE, n INTEGER,
+      d INTEGER ${isKeyed ? 'UNIQUE' : ''}, FOREIGN KEY (d) REFERENCES of_${kind} (d) ${db.dialect.deferred ?? ''})`);
+    const keys = `${db.keys(relay.port)}, commit_interval = 100ms${isKeyed ? ', key = d' : ''}`;
+    await bench.use(tableConf(table, keys, 'n = "payload.n", d = "int(payload.n) % 55"'));
+    for (let round = 0; round < 3; round++) {
+      relay.roundTrips = 0;
+      await bench.send(table, readings(55 * round, 55 * (round + 1)));
+      await bench.drained(table);
+    }
+    // A search by halving takes over 200. The bound leaves room for a round that falls into several batches.
+    expect(relay.roundTrips).toBeLessThan(80);
+    // The rows come again after a lost answer.
+    relay.losing = 1;
+    await bench.send(table, readings(165, 220));
+    expect(await written(table, 'id')).toEqual(numbers(isKeyed ? 165 : 0, 220).filter(isKnown));
+    expect(await bench.reasons(table)).toEqual(Array(20).fill(expect.stringMatching(/foreign key/i)));
+  });
+
+  it('stores the same values whether or not a row beside them is refused', async () => {
+    const { bench, db } = rig;
+    await db.sql('CREATE TABLE beside (job_id VARCHAR(40) UNIQUE, n INTEGER CHECK (n >= 0))');
+    const set = 'n = "payload.n", s = "payload.s", v = "payload.v", big = "payload.big", raw = "fromHex(payload.raw)"';
+    await use('beside', `${set}, doc = "payload.doc", at = "timestamp(payload.at)"`);
+    const values = [
+      String.raw`"s":"'); DELETE FROM beside; -- \\' ? $1 🌡","v":0.1,"big":18446744073709551615,"raw":"00ff27"`,
+      '"s":"","v":-1.5e-300,"big":-9007199254740993,"raw":"","doc":{"a":["é"]},"at":"2027-01-04T05:06:07.089Z"',
+    ];
+    const rowsFrom = (first: number): string[] => values.map((members, i) => `{"n":${first + i},${members}}`);
+    for (const rows of [rowsFrom(0), ['{"n":-1}', ...rowsFrom(2), '{"n":-1}']]) {
+      await bench.send('beside', rows);
+      await bench.drained('beside');
+    }
+    const rows = await db.sql(`SELECT s, v, big, ${db.dialect.hex('raw')}, doc, at FROM beside ORDER BY n`);
+    expect([rows.slice(2), (await bench.reasons('beside')).length]).toEqual([rows.slice(0, 2), 2]);
   });
 
   it('writes no row twice if the time is in its key and the clock is set after a lost answer', async () => {

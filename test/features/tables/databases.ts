@@ -26,6 +26,8 @@ export interface TestDatabase {
     readonly json: string;
     readonly serial: string;
     readonly dropsIndexOn?: boolean;
+    /** Makes a foreign key wait for the commit. */
+    readonly deferred?: string;
     hex(column: string): string;
     utc(column: string): string;
   };
@@ -105,6 +107,7 @@ export async function postgres(): Promise<TestDatabase & { readonly instance: Te
       time: 'timestamptz',
       json: 'jsonb',
       serial: 'serial',
+      deferred: 'DEFERRABLE INITIALLY DEFERRED',
       hex: (column) => `encode(${column}, 'hex')`,
       utc: (column) => `to_char(${column} AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"')`,
     },

@@ -122,6 +122,17 @@ describe.skipIf(noPostgres() !== null)('a table (needs postgresql)', () => {
     expect(await rig.written('policed', 'n')).toEqual([0, 2]);
   });
 
+  it.skipIf(!hasPgBouncer)('sets refused rows aside through a pooler (needs pgbouncer)', async () => {
+    const { bench, db } = rig;
+    const pooler = await startPooler((db as Awaited<ReturnType<typeof postgres>>).instance, 'transaction');
+    onTestFinished(() => pooler.stop());
+    await db.sql('CREATE TABLE sifted (id serial, n int CHECK (n % 7 > 0))');
+    await bench.use(tableConf('sifted', db.keys(pooler.port)));
+    await bench.send('sifted', readings(0, 1000));
+    expect(await rig.written('sifted', 'id')).toEqual(numbers(0, 1000).filter((n) => n % 7 > 0));
+    expect(bench.total('failures', 'sifted')).toBe(0);
+  });
+
   it.skipIf(!hasPgBouncer)('goes on if the line to a pooler dies before a COMMIT (needs pgbouncer)', async () => {
     const { bench, db } = rig;
     const pooler = await startPooler((db as Awaited<ReturnType<typeof postgres>>).instance, 'transaction');

@@ -10,6 +10,8 @@ export class CommitRelay {
   /** The line dies under this many further commits. The server never learns that its client has gone. */
   orphaning = 0;
   orphaned = 0;
+  /** How often a client has spoken after an answer. */
+  roundTrips = 0;
   /** Nothing passes, and nothing is closed. */
   isSilent = false;
   private readonly sockets = new Set<Socket>();
@@ -19,8 +21,11 @@ export class CommitRelay {
     this.server = createServer({ noDelay: true }, (near) => {
       const far = connect({ port: target, host: '127.0.0.1', noDelay: true });
       let isDoomed = false;
+      let isAnswered = true;
       near.on('data', (chunk) => {
         if (this.isSilent) return;
+        if (isAnswered) this.roundTrips++;
+        isAnswered = false;
         if (this.orphaning > 0 && chunk.includes('COMMIT')) {
           [this.orphaning, this.orphaned] = [this.orphaning - 1, this.orphaned + 1];
           near.removeAllListeners('close').destroy();
@@ -30,6 +35,7 @@ export class CommitRelay {
         far.write(chunk);
       });
       far.on('data', (chunk) => {
+        isAnswered = true;
         if (!isDoomed) return void (this.isSilent || near.write(chunk));
         [this.losing, this.lost] = [Math.max(0, this.losing - 1), this.lost + 1];
         this.onLost();
