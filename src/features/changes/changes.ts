@@ -36,6 +36,7 @@ import { type Intent, type Proposal, propose } from './proposals.ts';
 import { KeptFiles } from './saved.ts';
 import { belongsTo, type ConfigTrial, type TrialRequest, takes } from './trial.ts';
 import { type ChangesParts, type Current, type TrialRun, Trials, trialRequest, UNCONFIRMED } from './trials.ts';
+import { unloadedEdits } from './unloaded.ts';
 
 const LONGEST_TRIAL_MS = 86_400_000;
 /** How long a request waits for another's trial, and a confirmation for the site's health. `ctl` waits 15 s. */
@@ -43,6 +44,8 @@ const PATIENCE_MS = 10_000;
 /** How long the answer to a request waits for the end of its own trial. A desk waits two minutes. */
 const ANSWER_MS = 90_000;
 const NO_TRIAL = 'no change is waiting for a confirmation';
+const LOGIN_RETURNS =
+  'the files as they were last loaded would admit a console login that is not in force; reload first';
 const UNSUPERVISED =
   'nothing would start the gateway again; if a service manager would, set TIDEGATE_SUPERVISED=1 in its environment';
 
@@ -119,7 +122,7 @@ export class ConfigChanges {
   async set(values: Values, keep: boolean, caution: Caution): Promise<ChangeResult> {
     const revoked = await this.current.mutex.run(() => this.revoke(values, keep, caution));
     if (revoked !== null) return revoked;
-    const intent = () => this.refusalOfFiles() ?? keysIntent(this.current, this.parts.load, values, keep);
+    const intent = () => this.refusalOfKeys() ?? keysIntent(this.current, values, keep);
     return this.submit({ caution, isReload: !keep, intent });
   }
 
@@ -129,7 +132,7 @@ export class ConfigChanges {
       if ('ok' in asked) return asked;
       // A stand-in would not get the edit.
       if (keep && this.trials.hasStandIn) return invalid(UNCONFIRMED);
-      return editIntent(this.current, this.parts.load, asked, keep ? what : null);
+      return editIntent(this.current, asked, keep ? what : null);
     };
     return this.submit({ caution, intent });
   }
@@ -138,7 +141,7 @@ export class ConfigChanges {
     const { current, parts } = this;
     // Only one of the twins would get it, and a roll-out would take that for done.
     if (caution.by?.via === 'uplink' && parts.health()?.hasTwin) return unavailable(PHRASES.twin);
-    const intent = () => this.refusalOfFiles() ?? patchIntent(current, parts.load, patch, unset, caution);
+    const intent = () => this.refusalOfKeys() ?? patchIntent(current, patch, unset, caution);
     return this.submit({ caution, intent });
   }
 
@@ -151,7 +154,8 @@ export class ConfigChanges {
       const { set, edits } = current.revision;
       const unkept = [...set.keys(), ...edits.map(({ path }) => path.join('.'))];
       const warnings = unkept.length === 0 ? [] : [`the changes that were not kept end: ${unkept.join(' ')}`];
-      return this.refusalOfFiles() ?? { set: new Map(), edits: [], warnings };
+      // A restart would apply the files that were taken back.
+      return this.trials.isUnconfirmed() ? invalid(UNCONFIRMED) : { set: new Map(), edits: [], warnings };
     };
     return this.submit({ caution, isRestart: true, intent });
   }
@@ -206,7 +210,7 @@ export class ConfigChanges {
     const next = { ...revision, set, beforeEdits, effective };
     try {
       if (caution.by !== undefined && caution.by.via !== 'socket')
-        checkLimits(revision.effective, effective, keys, this.parts.load);
+        checkLimits(revision.effective, effective, keys, current.loadApplied);
       if (caution.by?.via === 'http') checkAdminStays(revision.effective, asked);
     } catch (error) {
       return current.refuse(error, false);
@@ -266,13 +270,15 @@ export class ConfigChanges {
     try {
       const intent = caution.precondition?.() ?? (await request.intent());
       if ('ok' in intent) return intent;
-      proposal = propose(current, this.parts.load, intent);
+      proposal = propose(current, intent);
     } catch (error) {
       return current.refuse(error, isReload && caution.dryRun !== true);
     }
     let review: Review;
+    let unloaded: string[];
     try {
       await this.check(proposal, request);
+      unloaded = unloadedEdits(current, this.parts.load, proposal);
       const { effective, afterRestart } = proposal.next;
       const starts =
         proposal.keeps === undefined ? undefined : ([current.revision.afterRestart, afterRestart] as const);
@@ -281,10 +287,11 @@ export class ConfigChanges {
       return current.refuse(error, false);
     }
     const doubts = [...(proposal.warnings ?? []), ...review.doubts];
-    const warnings = [...doubts, ...review.warnings];
+    const warnings = [...doubts, ...review.warnings, ...unloaded];
     proposal = { ...proposal, warnings, report: { ...proposal.report, ...review.report } };
     const asked = trialRequest(caution, confirmMs, current.revision.effective.config.remoteChanges.confirmWithinMs);
-    if (caution.dryRun !== true && !isRestart) return this.apply(proposal, asked, request.isAct === true, doubts);
+    if (caution.dryRun !== true && !isRestart)
+      return this.apply(proposal, asked, request.isAct === true, doubts, unloaded);
     const result = await this.dryRun(proposal, doubts);
     if (caution.dryRun === true || !result.ok) return result;
     return this.trials.restart(proposal.next, asked).then(
@@ -298,13 +305,15 @@ export class ConfigChanges {
     { caution: { by }, isRestart }: Request,
   ): Promise<void> {
     const { current } = this;
-    const { revision, started, keptFile } = current;
-    const { load } = this.parts;
+    const { revision, started, keptFile, loadApplied: load } = current;
     if (isRestart) return checkStart(started, started, next.effective);
     this.trials.checkAddition(next);
     if (paths === undefined) return;
-    // What a person has changed in the files meanwhile is not the request's doing.
-    const sides = [[reread ? this.reread().effective : revision.effective, next.effective]];
+    // What has changed in 50-console.conf meanwhile is not the request's doing.
+    const present = reread || keeps !== undefined ? this.reread() : revision;
+    // A rollback returns to older files, but not to a login that the newer files have revoked.
+    if (revokedLogins(present.beforeEdits.tree, revision.beforeEdits.tree).length > 0) throw new Error(LOGIN_RETURNS);
+    const sides = [[(reread ? present : revision).effective, next.effective]];
     refuseIncomplete(sides[0][0], next.effective);
     if (keeps !== undefined) sides.push([this.reread(true).effective, load([], next.pendingText)]);
     if (by !== undefined && by.via !== 'socket')
@@ -316,12 +325,12 @@ export class ConfigChanges {
     await checkStart(started, sides[1][0], sides[1][1]);
   }
 
-  /** The running revision over the files as they are now, if they are valid. */
+  /** The running revision over 50-console.conf as it is now, if that is valid. */
   private reread(asAfterRestart = false): Revision {
     const { current } = this;
     const { set, edits } = asAfterRestart ? { set: new Map(), edits: [] } : current.revision;
     try {
-      return current.read(set, edits);
+      return current.read(set, edits, undefined, current.loadApplied);
     } catch {
       return current.revision;
     }
@@ -345,10 +354,11 @@ export class ConfigChanges {
     asked: TrialRequest,
     isAct: boolean,
     doubts: readonly string[],
+    unloaded: readonly string[],
   ): Promise<ChangeResult> {
     const { current, trials } = this;
     const { reread, keeps } = proposal;
-    const warnings = [...doubts];
+    const warnings = [...doubts, ...unloaded];
     const before = current.revision;
     const result = await trials.apply(proposal, asked, isAct, warnings);
     if (!result.ok) return result;
@@ -358,7 +368,7 @@ export class ConfigChanges {
     const report: JsonObject = {
       ...own,
       ...(newWarnings.length > 0 ? { newWarnings } : {}),
-      ...(own?.warnings || doubts.length > 0 ? { warnings: [...new Set([...warnings, ...warningsOf(own)])] } : {}),
+      ...(own?.warnings || warnings.length > 0 ? { warnings: [...new Set([...warnings, ...warningsOf(own)])] } : {}),
       ...(keeps === undefined ? {} : { kept: current.keptFile }),
       ...proposal.report,
     };
@@ -372,9 +382,9 @@ export class ConfigChanges {
     return invalid(reverted === undefined ? NO_TRIAL : `${NO_TRIAL}; the last one was taken back: ${reverted.reason}`);
   }
 
-  /** A change on top of files that were taken back would apply them, or make them pass for corrected. */
-  private refusalOfFiles(): ChangeResult | null {
-    return this.trials.isUnconfirmed() ? invalid(UNCONFIRMED) : null;
+  /** While something stands in for the files, there are no loaded files to lay keys over. */
+  private refusalOfKeys(): ChangeResult | null {
+    return this.trials.hasStandIn ? invalid(UNCONFIRMED) : null;
   }
 
   private busy({ request: { id, by }, phase }: ConfigTrial): ChangeResult {

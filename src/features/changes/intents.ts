@@ -10,7 +10,6 @@ import { REMOVED_BLOCK } from '../../gateway/config/resets.ts';
 import { type BlockNode, formatPath, withNode } from '../../gateway/config/text/node.ts';
 import { typedNode } from '../../gateway/config/typed-value.ts';
 import { type EditRequest, overridesOf, type Revision, withKeys } from '../../gateway/edits/edits.ts';
-import type { LoadKept } from '../../gateway/edits/kept.ts';
 import type { Caution } from '../../tools/admin/admin.ts';
 import { checkRevocations, keptOutcome, overlap, patched, refuseLocked, replaced } from './patch.ts';
 import { type Intent, NO_FILE, type Proposing } from './proposals.ts';
@@ -20,8 +19,9 @@ const OVERRULED = 'the environment, --set or a later file of tidegate.d override
 
 export type Values = ReadonlyMap<string, string | number | boolean>;
 
-export function keysIntent(current: Proposing, load: LoadKept, values: Values, keep: boolean): Intent {
-  const { set, edits } = current.revision;
+export function keysIntent(current: Proposing, values: Values, keep: boolean): Intent {
+  const { revision, loadApplied: load } = current;
+  const { set, edits } = revision;
   const texts = new Map([...values].map(([name, value]) => [name, String(value)]));
   const paths = [...texts.keys()].map((name) => name.split('.'));
   if (!keep) return { paths, set: withKeys(set, texts), edits };
@@ -45,8 +45,8 @@ export function keysIntent(current: Proposing, load: LoadKept, values: Values, k
 }
 
 /** @param keeps what to log if it is to be kept; null = it is not */
-export function editIntent(current: Proposing, load: LoadKept, request: EditRequest, keeps: string | null): Intent {
-  const { revision } = current;
+export function editIntent(current: Proposing, request: EditRequest, keeps: string | null): Intent {
+  const { revision, loadApplied: load } = current;
   const { edit, plan } = request;
   const known = revision.effective.warnings.filter(({ key }) => key.startsWith(`${formatPath(edit.path)}.`));
   const warnings = (request.warnings ?? []).filter((line) => !known.some(({ message }) => line.endsWith(message)));
@@ -74,12 +74,11 @@ export function editIntent(current: Proposing, load: LoadKept, request: EditRequ
 /** patch.ts verifies each key while it builds the kept changes. */
 export async function patchIntent(
   current: Proposing,
-  load: LoadKept,
   patch: Tree,
   unset: readonly string[],
   { dryRun = false, exact = false }: Caution,
 ): Promise<Intent> {
-  const { revision } = current;
+  const { revision, loadApplied: load } = current;
   const before = keptTreeOf(current);
   const { tree, paths, missing } = exact
     ? await replaced(before, revision, patch, load)

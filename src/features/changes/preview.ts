@@ -5,6 +5,7 @@ import { isPemText } from '../../core/base/net/pem.ts';
 import { formatDuration, formatSize } from '../../core/base/text/units.ts';
 import type { Loaded, TreeValue } from '../../gateway/config/config.ts';
 import { same, valueAt } from '../../gateway/config/keep.ts';
+import { editedInVain } from '../../gateway/config/overridden.ts';
 import { formatProblem, problemText } from '../../gateway/config/problem.ts';
 import { changedKeys, memberKey } from '../../gateway/config/reload.ts';
 import type { Key } from '../../gateway/config/schema/key.ts';
@@ -28,7 +29,9 @@ export function newWarningsOf(
   lines: readonly string[],
   doubts: readonly string[],
 ): string[] {
-  const known = before.warnings.map(problemText);
+  // Each further edit of a key that a kept change overrides gets its warning again.
+  const inVain = editedInVain(before, after);
+  const known = before.warnings.filter(({ key }) => !inVain.includes(key)).map(problemText);
   const texts = new Map(after.warnings.map((one) => [formatProblem(one), problemText(one)]));
   const fresh = lines.map((line) => texts.get(line) ?? line).filter((line) => !known.includes(line));
   return [...new Set([...doubts, ...fresh])];

@@ -216,16 +216,17 @@ export class Trials {
     const { current, recorder } = this;
     const { log, clock } = this.parts;
     const { next, reread, keeps } = proposal;
+    const readsFiles = proposal.paths === undefined;
     const [before, isNew] = [current.revision, this.asked === null];
     const isAct = isReload || keeps !== undefined;
     await this.enter(request, false);
     await recorder.refresh();
     const { disk, trial } = recorder.state;
     // The disk is written before the commit, in case the change brings the process down.
-    const result = await current.apply(next, { reread, isReload: proposal.paths === undefined }, async () => {
+    const result = await current.apply(next, { reread, isReload: readsFiles }, async () => {
       if (next === before) return;
-      if (trial === null) await this.confirm(next, keeps !== undefined, reread, isAct, false);
-      else if (reread) warnings.push(...(await this.guard(trial)));
+      if (trial === null) await this.confirm(next, keeps !== undefined, readsFiles, isAct, false);
+      else if (readsFiles) warnings.push(...(await this.guard(trial)));
     });
     if (!result.ok) {
       recorder.state = { ...recorder.state, disk, trial };

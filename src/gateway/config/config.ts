@@ -200,6 +200,8 @@ export interface Loaded {
     readonly path: readonly string[];
     readonly isReset: boolean;
     readonly isInFiles: boolean;
+    /** The value that the key would have without the kept changes. */
+    readonly hidden: unknown;
   }[];
   /** The kept keys that are ignored, because remote_changes.locked covers them. */
   readonly lockedOut?: readonly (readonly string[])[];

@@ -14,6 +14,7 @@ import type { Config, Loaded, LoadOptions, Tree } from './config.ts';
 import { dropInNames, FOLDER, rawLeaves, rawOf, removeRaw, unreadFiles, withoutOrphans } from './drop-ins.ts';
 import { checkEffects } from './effects.ts';
 import { refuseForeign } from './foreign.ts';
+import { parsedAt } from './guards.ts';
 import { loginLeftovers } from './kept-logins.ts';
 import { spellOutMinutes } from './kept-minutes.ts';
 import { bypassWarnings, lockOutcome } from './lock-outcome.ts';
@@ -276,6 +277,7 @@ function settleKept(
     path,
     isReset: isNull(node),
     isInFiles: nodeAt(files, path) !== undefined,
+    hidden: parsedAt(sides.files, path),
   }));
   if (rulings.length === 0) return { tree: whole, keptKeys };
   const build = (paths: readonly Path[]): Config | null =>

@@ -23,6 +23,15 @@ export function overriddenWarnings(leaves: readonly KeptLeaf[], { files, kept }:
   });
 }
 
+/** The keys whose value in the files has changed between two loads, and which a kept change sets. */
+export function editedInVain({ keptKeys: before = [] }: Loaded, { keptKeys = [] }: Loaded): string[] {
+  const was = new Map(before.map(({ path, hidden }) => [formatPath(path), hidden]));
+  return keptKeys.flatMap(({ path, hidden }) => {
+    const key = formatPath(path);
+    return was.has(key) && !isDeepStrictEqual(was.get(key), hidden) ? key : [];
+  });
+}
+
 /** A deleted line leaves no trace in the files, so only a reload can tell that a kept value outlives it. */
 export function outlivedWarnings({ keptKeys: before = [] }: Loaded, { keptKeys = [], file }: Loaded): Problem[] {
   const wereInFiles = new Set(before.flatMap(({ path, isInFiles }) => (isInFiles ? formatPath(path) : [])));

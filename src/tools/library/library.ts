@@ -21,6 +21,7 @@ import { DuplexConnection } from '../../core/transport/duplex.ts';
 import type { Bound } from '../../core/transport/transport.ts';
 import { checkHooks, type GatewayHooks, messageOf } from '../../features/plugins/hooks.ts';
 import { loadConfig } from '../../gateway/config/load.ts';
+import type { LoadKept } from '../../gateway/edits/kept.ts';
 import { Gateway } from '../../gateway/gateway.ts';
 import type { ProgramTransports } from '../../gateway/program-transport.ts';
 import { forPrograms, type GatewaySocket } from './gateway-socket.ts';
@@ -334,7 +335,8 @@ function settled(hold: Hold): Promise<void> {
  */
 export function createGateway(source: GatewaySource, options: GatewayOptions = {}): EmbeddedGateway {
   const { env = {} } = options;
-  const load = (set: readonly string[] = [], kept?: string) => loadConfig({ ...sourceOf(source), set, env, kept });
+  const load: LoadKept = (set = [], kept, from) =>
+    loadConfig({ ...sourceOf(source), set, env, kept, snapshot: from?.snapshot });
   const hooks = checkHooks(options.hooks);
   const parts = {
     log: options.log ?? nullLog,

@@ -4,6 +4,7 @@
 //  2. It runs nothing that was not kept.
 //  3. The desk reaches it with the key that it was last told is valid.
 // Neither --exact, nor a lock, nor a plugin that fails lets anybody in whom the last explicit command has shut out.
+// A request that names keys changes no other key, whatever the person has edited in the main file without a reload.
 import assert from 'node:assert/strict';
 import type { KeptDisk } from '../../../src/features/changes/machine.ts';
 import type { Loaded, Tree } from '../../../src/gateway/config/config.ts';
@@ -71,6 +72,13 @@ const admitted = remembered((tree: Tree): string[] => {
   const doors = ['tcp', 'ws'].filter((name) => at(tree, `listeners.${name}.enable`) === 'true');
   return [...operatorsOf(tree), ...doors.flatMap((door) => rights.map((right) => `${right} at ${door}`))];
 });
+
+/** The keys that a request must leave alone. --exact names all kept keys, but none of the person's users. */
+function unnamed(tree: Tree, settings: Settings, isExact: boolean): unknown {
+  if (isExact) return Object.keys(at(tree, 'auth.password') ?? {}).filter((name) => name.startsWith('local'));
+  // `mqtt` is the person's edit of 50-console.conf, which every request reads.
+  return withSettings(tree, Object.fromEntries([...Object.keys(settings), 'mqtt'].map((key) => [key, null])));
+}
 
 export class Sequence {
   readonly steps: string[] = [];
@@ -151,6 +159,7 @@ export class Sequence {
     const hasTrial = !isLocal || asking.needsConfirmation;
     let asked = this.told;
     let isOpen = false;
+    let hasReloaded = false;
     for (let left = asking.needsConfirmation ? 1 + random.below(2) : 1; left > 0; left--) {
       // Changes of one section can hide each other.
       const unkept = [...this.running.revision.set.keys()].map((key) => key.split('.')[0]);
@@ -164,13 +173,21 @@ export class Sequence {
         Object.values(settings).includes(null) || (settings === drawn && keys.length > 0 && random.below(3) > 0);
       // It would end the person's edit of 50-console.conf too.
       const isExact = keep && !isLocal && this.handEdit > world.edit && random.below(4) === 0;
-      const tree = keep ? withSettings(isExact ? BASE : asked.tree, settings) : asked.tree;
+      const isReload = Object.keys(settings).length === 0;
+      const base = this.handEdit > world.edit ? asked.tree : withSettings(asked.tree, { 'mqtt.max_qos': '1' });
+      const tree = keep ? withSettings(isExact ? BASE : base, settings) : base;
       const isNewKey = !same(at(tree, 'site') as Tree, at(asked.tree, 'site') as Tree);
-      const next = { tree, edit: world.edit, rejected: null, key: (isNewKey && operator) || asked.key };
-      const applied = hasTrial ? { ...this.told, rejected: world.edit } : next;
+      const files = isReload ? { edit: world.edit, rejected: null } : {};
+      const next = { ...asked, ...files, tree, key: (isNewKey && operator) || asked.key };
+      const onTrial = isReload ? { ...this.told, rejected: world.edit } : this.told;
+      const applied = hasTrial ? onTrial : next;
       this.note(isExact ? 'exact' : keep ? 'keep' : 'set', [settings, asking]);
       await this.during([applied], async () => {
+        const others = (): unknown => unnamed(this.running.revision.beforeEdits.tree, settings, isExact);
+        const before = others();
         if (!(await this.running.ask(settings, keep, asking, isExact))) return;
+        if (isReload) hasReloaded = true;
+        else assert.deepEqual(others(), before, 'a request applies a key that it does not name');
         const returning = admitted(BASE).filter(
           (who) => admitted(tree).includes(who) && !admitted(asked.tree).includes(who),
         );
@@ -183,10 +200,10 @@ export class Sequence {
       if (isOpen && random.below(10) === 0) this.personEdits();
       if (!hasTrial && random.below(4) === 0) return this.reboot(false);
     }
-    if (isOpen) await this.endTrial(asking, asked);
+    if (isOpen) await this.endTrial(asking, asked, hasReloaded);
   }
 
-  private async endTrial(asking: Asking, asked: Told): Promise<void> {
+  private async endTrial(asking: Asking, asked: Told, hasReloaded: boolean): Promise<void> {
     const { random, world } = this;
     const { operator, needsConfirmation } = asking;
     const isReached = (): boolean =>
@@ -215,7 +232,7 @@ export class Sequence {
     if (how === 'cut') return this.reboot(false);
     const { running } = this;
     const { run } = running.trials;
-    const rejected = isStart ? this.told : { ...this.told, rejected: world.edit };
+    const rejected = isStart || !hasReloaded ? this.told : { ...this.told, rejected: world.edit };
     await this.during([asked, rejected], async () => {
       if (how === 'revert') await running.trials.fail('taken back');
       else if (how === 'confirm' && isReached()) running.trials.setConfirming(true);

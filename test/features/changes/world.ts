@@ -6,16 +6,17 @@ import { checkDeskWay } from '../../../src/features/changes/desk-way.ts';
 import { startLastGood } from '../../../src/features/changes/fallback.ts';
 import type { Fallback, KeptDisk } from '../../../src/features/changes/machine.ts';
 import { checkRevocations } from '../../../src/features/changes/patch.ts';
+import { propose } from '../../../src/features/changes/proposals.ts';
 import { digestOf, type KeptStorage } from '../../../src/features/changes/saved.ts';
 import { type ChangesParts, type Current, Trials, trialRequest } from '../../../src/features/changes/trials.ts';
 import { PluginsFailed } from '../../../src/features/plugins/own-error.ts';
 import type { Loaded, Tree } from '../../../src/gateway/config/config.ts';
-import { keptText, leavesOf, readKept, valueAt, withValue } from '../../../src/gateway/config/keep.ts';
+import { leavesOf, readKept, valueAt, withValue } from '../../../src/gateway/config/keep.ts';
 import { type KeptLeaf, lockPath, rulingsOn } from '../../../src/gateway/config/locks.ts';
 import { parsePath } from '../../../src/gateway/config/text/hocon.ts';
 import { isNull, type ScalarNode, textNode, withNode } from '../../../src/gateway/config/text/node.ts';
 import { overridesOf, type Revision } from '../../../src/gateway/edits/edits.ts';
-import { invalid, reasonOf } from '../../../src/gateway/edits/kept.ts';
+import { invalid, type LoadKept, reasonOf } from '../../../src/gateway/edits/kept.ts';
 import type { Author, ChangeResult } from '../../../src/tools/admin/admin.ts';
 import { FakeClock } from '../../harness/clock.ts';
 
@@ -217,11 +218,19 @@ export class Process implements Current {
     return this.revision.effective.tree;
   }
 
-  read(set: Revision['set'], edits: Revision['edits'], kept = this.revision.pendingText): Revision {
-    const files = this.world.loadKept(overridesOf(set), kept);
+  readonly loadApplied: LoadKept = (set, kept = this.world.disk.text) =>
+    this.world.loadKept(set, kept, this.revision.beforeEdits);
+
+  read(
+    set: Revision['set'],
+    edits: Revision['edits'],
+    kept = this.revision.pendingText,
+    load: LoadKept = this.world.loadKept,
+  ): Revision {
+    const files = load(overridesOf(set), kept);
     const off = this.started.leftOut?.closing?.(files.tree) ?? [];
-    const loaded = this.world.loadKept([...overridesOf(set), ...off], kept);
-    const afterRestart = this.world.loadKept([], kept, files);
+    const loaded = load([...overridesOf(set), ...off], kept);
+    const afterRestart = load([], kept, files);
     return { pendingText: kept, afterRestart, set, beforeEdits: files, edits, effective: loaded };
   }
 
@@ -244,7 +253,7 @@ export class Process implements Current {
   async ask(settings: Settings, keep: boolean, asking: Asking, isExact = false): Promise<boolean> {
     const { world, revision, trials } = this;
     const [entries, request] = [Object.entries(settings), requestOf(asking)];
-    if (entries.length > 0 && trials.isUnconfirmed()) return false;
+    if (entries.length > 0 && trials.hasStandIn) return false;
     const kept = readKept('', revision.pendingText ?? world.disk.text);
     let tree = isExact ? readKept('', '') : kept;
     const set = new Map(revision.set);
@@ -253,14 +262,17 @@ export class Process implements Current {
       if (keep) tree = withNode(tree, key.split('.'), { ...textNode(String(value), tree.at), value });
       else set.set(key, String(value));
     }
-    const next = this.read(set, [], keep ? keptText(tree) : revision.pendingText);
+    const paths = entries.length === 0 ? undefined : entries.map(([key]) => key.split('.'));
+    const proposal = propose(this, { set, edits: [], paths, ...(keep && { keptTree: tree, keeps: 'keys' }) });
+    const { next } = proposal;
+    const isLocked = (next.beforeEdits.snapshot as unknown as { edit: number }).edit >= LOCKING_EDIT;
     try {
-      if (world.edit >= LOCKING_EDIT && entries.some(([key]) => key.startsWith(LOCK))) return false;
-      if (isExact) checkRevocations(kept, revision, next, world.loadKept);
+      if (isLocked && entries.some(([key]) => key.startsWith(LOCK))) return false;
+      if (isExact) checkRevocations(kept, revision, next, this.loadApplied);
       trials.checkAddition(next);
       if (keep && request.by)
         checkDeskWay(
-          world.loadKept([], revision.pendingText).tree,
+          this.loadApplied([], revision.pendingText).tree,
           next.afterRestart.tree,
           next.effective.tree,
           request.by,
@@ -268,7 +280,6 @@ export class Process implements Current {
     } catch {
       return false;
     }
-    const proposal = { next, reread: true, keeps: keep ? 'keys' : undefined };
     return (await trials.apply(proposal, request, entries.length === 0, [])).ok;
   }
 

@@ -144,6 +144,7 @@ describe('a roll-out', () => {
     const sites = [await fleet.site('a'), await fleet.site('b')];
     mkdirSync(`${sites[1].folder}/tidegate.d`);
     sites[1].write('tidegate.d/90-own.conf', 'log.level = error');
+    await sites[1].gateway.reload();
     const { code, text } = await fleet.run(`${ROLLOUT} ${fleet.hub.write('change', change)}`);
     expect(text).toMatch(why);
     expect(code).not.toBe(0);

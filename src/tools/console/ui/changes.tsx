@@ -2,6 +2,7 @@
 // that does harm, its outcome, and a button that switches a feature on.
 
 import type { ComponentChildren } from 'preact';
+import { PHRASES } from '../../../core/base/text/phrases.ts';
 import { ApiError } from '../../admin/client.ts';
 import { can, textOf } from '../lib/api.ts';
 import { type ChangeReport, change, Declined, question } from '../lib/change.ts';
@@ -21,6 +22,11 @@ export function problemsText(error: unknown): string {
   return listed.length > 0 ? listed.map(answerText).join('\n') : textOf(error);
 }
 
+/** The warning that the files have edits which a change leaves waiting. It is no reason to ask before the change. */
+function unloadedOf({ warnings = [] }: ChangeReport): string[] {
+  return warnings.filter((text) => text === PHRASES.unloadedEdits || text === PHRASES.unloadedErrors);
+}
+
 function Lines({ lines }: { readonly lines: readonly string[] }) {
   return (
     <ul class="plain">
@@ -37,7 +43,7 @@ export function Preview({ report }: { readonly report: ChangeReport }) {
   const { differences = [], cuts = [], new_warnings: warnings = [], clients_dropped: count = 0 } = report;
   const clients = disconnects.slice(0, NAMED_CLIENTS).map(({ client_id }) => client_id);
   const rows: (readonly [string, readonly string[]])[] = [
-    [t('Warnings'), warnings],
+    [t('Warnings'), [...warnings, ...unloadedOf(report)]],
     [t('Would disconnect'), count > clients.length ? [...clients, `… (${count})`] : clients],
     [t('Would cut'), cuts.map(({ text }) => text)],
     [t('Would change'), changed],
@@ -77,6 +83,7 @@ export function SecondThought() {
 /** Shows what has not taken effect, or else `done`. */
 export function tellOutcome(report: ChangeReport, done: string): void {
   const { failed = [], new_need_restart: pending = [], unsaved, confirm_in_ms: leftMs } = report;
+  for (const text of unloadedOf(report)) tell(answerText(text), true);
   if (unsaved !== undefined) tell(answerText(unsaved), true);
   if (failed.length > 0) tell(t('Could not be applied: {n}', { n: failed.join(', ') }), true);
   if (pending.length > 0) tell(t('Requires a restart: {n}', { n: pending.join(', ') }), true);
