@@ -1,8 +1,11 @@
 // A push or pair without `qos` or `spool` keeps acknowledged messages in the store's spare room.
 import { afterAll, expect, onTestFinished, test } from 'vitest';
+import type { Admitted } from '../../src/core/mqtt/outcome.ts';
 import { dial } from '../../src/tools/library/nng/nng.ts';
 import { Site } from '../gateway/site.ts';
 import { gatewayProgram, KillGateway } from '../harness/kill-gateway.ts';
+import { canMount, TestDisk } from '../harness/mounts.ts';
+import { HELLO } from '../harness/raw-sp.ts';
 import { until, untilCount } from '../harness/wait.ts';
 import { publishAll } from '../search/defaults/sources.ts';
 import { Puller } from '../search/main-job/puller.ts';
@@ -73,18 +76,64 @@ test('once the worker has caught up, a kill repeats nothing behind a newer messa
   expect(got.at(-2)).toBe('100');
 });
 
-test('nothing enters the store for the worker of a push that keeps up with single readings', async () => {
+test.for(['push', 'pair'] as const)(
+  'a process that hangs and is killed gets all 3,000 readings of a %s',
+  async (type) => {
+    const site = await started(confOf(type));
+    const puller = new Puller(`${site.folder}/w`, type === 'push' ? HELLO.pull : HELLO.pair0);
+    onTestFinished(() => puller.close());
+    puller.dial();
+    await until(() => puller.isConnected);
+    await publishAll(site.gateway.bound[0].port, 'in/a', ['0']);
+    await until(() => puller.got.length === 1 && site.gateway.bridges.list()[0].waiting?.spooled === 0);
+    puller.pace = 'hung';
+    await publishAll(site.gateway.bound[0].port, 'in/a', numbers(3000, 1));
+    puller.kill();
+    puller.pace = 'quick';
+    await until(() => puller.got.at(-1) === 3000);
+    expect(puller.got.map(String)).toEqual(numbers(3001));
+  },
+);
+
+test('a stop logs how many messages it discards from the backlog, before and behind the stored ones', async () => {
   const site = await started(confOf('push'));
-  const { bound, metrics, broker } = site.gateway;
-  const got = await worker('push', site.folder);
-  await publishAll(bound[0].port, 'in/a', ['first']);
-  await until(() => got.length === 1 && broker.queues.find('nng:push:w')?.isEmptyOnDisk);
-  const events = metrics.value('tidegate_store_events_total');
-  for (const text of numbers(20)) await publishAll(bound[0].port, 'in/a', [text]);
-  await untilCount(() => got.length, 21);
-  expect(metrics.value('tidegate_store_events_total')).toBe(events);
-  expect(site.gateway.bridges.list()[0].rules[0]).toMatchObject({ matched: 21, forwarded: 21 });
+  const device = site.gateway.broker.attach({
+    clientId: 'c',
+    username: null,
+    kind: 'api',
+    bridge: null,
+    trusted: true,
+  });
+  for (const qos of [0, 0, 1, 0, 0, 0] as const) device.publish('in/a', Buffer.from('x'), 0, 1, qos, false);
+  await site.stop();
+  expect(site.logged.filter(({ id }) => id === 'QUE-DISCARDED').map(({ fields }) => fields)).toEqual([
+    { queue: 'nng:push:w', messages: 2 },
+    { queue: 'nng:push:w', messages: 3 },
+  ]);
 });
+
+test.skipIf(!canMount()).for(['push', 'pair'] as const)(
+  'on a full disk, a %s acknowledges nothing for an absent process that a restart would lose (needs root)',
+  async (type) => {
+    const disk = new TestDisk(32);
+    const site = await started(confOf(type).replace('{dir}/t.db', `${disk.folder}/t.db`));
+    onTestFinished(() => site.stop().then(() => disk.remove()));
+    disk.fill();
+    const attach = () =>
+      site.gateway.broker.attach({ clientId: 'c', username: null, kind: 'api', bridge: null, trusted: true });
+    attach().publish('kept', Buffer.from('x'), 0, 1, 1, true);
+    await until(() => site.gateway.broker.journal.diskFault);
+    const device = attach();
+    const holds = numbers(200).map(
+      (text) => (device.publish('in/a', Buffer.from(text), 0, text.length, 1, false) as Admitted).hold,
+    );
+    disk.restore();
+    await until(() => site.gateway.broker.journal.accepting);
+    expect(holds.filter((hold) => hold?.open !== true)).toEqual([]);
+    await site.stop();
+    expect(holds.filter((hold) => hold?.outcome === 0)).toEqual([]);
+  },
+);
 
 test.for(['', 'bridges.nng.push.w.spool = 1GB'])(
   'a worker that returns to a backlog gets all live frames of QoS 0 too (%s)',
@@ -122,8 +171,9 @@ test('once its stored messages have left, a slow worker gets no more room for li
   onTestFinished(() => puller.close());
   puller.dial();
   await until(() => puller.isConnected);
-  puller.pace = 'hung';
+  puller.pace = 'slow';
   await until(() => bridges.list()[0].waiting?.spooled === 0);
+  puller.pace = 'hung';
   film(100);
   expect(broker.queues.find('nng:push:w')?.bytes).toBeLessThan(3_000_000);
 });
@@ -144,7 +194,9 @@ test('a second worker that joins leaves the pile behind the stored messages its 
   await publishAll(bound[0].port, 'in/a', ['0']);
   await join(1);
   numbers(3000, 1).forEach(film);
+  pullers[0].pace = 'slow';
   await until(() => bridges.list()[0].waiting?.spooled === 0);
+  pullers[0].pace = 'hung';
   await join(2);
   film('3001');
   expect(metrics.drops.count('overflow')).toBe(0);
@@ -169,4 +221,68 @@ test('beyond its spare room it drops pictures and no alarms, and makes no device
   expect(gotPictures).toEqual(pictures.filter((text) => got.includes(text)));
   expect([gotPictures.slice(0, 25), gotPictures.slice(-15)]).toEqual([pictures.slice(0, 25), pictures.slice(-15)]);
   expect([gotPictures.length < 150, gotPictures.length + metrics.drops.count('overflow')]).toEqual([true, 150]);
+});
+
+test.concurrent.for([
+  ['push', 'listen', 'qos = 1', 1],
+  ['push', 'dial', 'qos = 1', 1],
+  ['pair', 'listen', 'qos = 1', 1],
+  ['pair', 'dial', 'qos = 0', 1],
+  ['push', 'listen', '', 2],
+] as const)(
+  'through a reload and a restart, the hung process of a %s that may %s with "%s" gets each frame %i times',
+  async ([type, mode, keys, times], { onTestFinished }) => {
+    const site = new Site();
+    const puller = new Puller(`${site.folder}/w`, type === 'push' ? HELLO.pull : HELLO.pair0);
+    onTestFinished(() => site.remove().then(() => puller.close()));
+    const conf = (more: string): string =>
+      confOf(type, `bridges.nng.${type}.w { mode = ${mode}, ${more} }`).replace(
+        'frame = payload',
+        `frame = payload, ${keys}`,
+      );
+    const isUp = (): boolean => site.gateway.bridges.list()[0].peers.length > 0;
+    await (mode === 'dial' ? puller.listen() : puller.dial());
+    await site.start(conf(''));
+    await until(() => puller.isConnected && isUp());
+    await publishAll(site.gateway.bound[0].port, 'in/a', ['0']);
+    await until(() => puller.got.length === 1 && site.gateway.bridges.list()[0].waiting?.spooled === 0);
+    puller.pace = 'hung';
+    await publishAll(site.gateway.bound[0].port, 'in/a', numbers(20, 1));
+    await site.reload(conf('recv_max_size = 2MB'));
+    puller.pace = 'quick';
+    await until(isUp);
+    await publishAll(site.gateway.bound[0].port, 'in/a', ['21']);
+    await until(() => puller.got.includes(21) && site.gateway.bridges.list()[0].waiting?.spooled === 0);
+    puller.pace = 'hung';
+    await publishAll(site.gateway.bound[0].port, 'in/a', numbers(20, 22));
+    await site.start();
+    puller.pace = 'quick';
+    await until(isUp);
+    await publishAll(site.gateway.bound[0].port, 'in/a', ['42']);
+    await until(() => puller.got.includes(42));
+    const timesOf = (number: number): number => puller.got.filter((one) => one === number).length;
+    expect([timesOf(10), timesOf(30)]).toEqual([times, times]);
+  },
+);
+
+test.for([
+  ['the process of a push that returns to no stored message', 'push', '', 0],
+  ['a subscriber that returns to a spool', 'pub', 'spool = 1MB, replay_rate = 1', 1],
+] as const)('%s gets no more room for live frames', async ([, type, keys, qos]) => {
+  const site = await started(`listeners.tcp.bind = "127.0.0.1:0", persistence.path = "{dir}/t.db"
+    bridges.nng.${type}.w { enable = true, ${type}_url = "ipc://{dir}/w", send_buffer = 1MB, ${keys}
+      forwards = [{ local_topic = "in/#", frame = payload }] }`);
+  const { broker, bridges } = site.gateway;
+  const camera = broker.attach({ clientId: 'c', username: null, kind: 'api', bridge: null, trusted: true });
+  const film = (count: number, at: 0 | 1): void => {
+    for (let i = 0; i < count; i++) camera.publish('in/b', Buffer.alloc(100_000, '1'), 0, 100_000, at, false);
+  };
+  film(8, qos);
+  const puller = new Puller(`${site.folder}/w`, type === 'push' ? HELLO.pull : HELLO.sub);
+  onTestFinished(() => puller.close());
+  puller.dial();
+  await until(() => puller.isConnected && bridges.list()[0].peers.length === 1);
+  puller.pace = 'hung';
+  film(100, 0);
+  expect(broker.queues.find(`nng:${type}:w`)?.bytes).toBeLessThan(4_000_000);
 });

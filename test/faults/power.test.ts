@@ -121,6 +121,23 @@ describe.skipIf(!canMount())('power cuts (need root and loop devices)', () => {
     expect(Object.entries(await losses(5000)).filter(([, lacked]) => lacked === 0)).toEqual([]);
   });
 
+  it('lose nothing that was acknowledged after a failed flush and a restart', async () => {
+    const { disk, gateway, acknowledged, wrapLogs, runUntilCut, losses } = await site();
+    await wrapLogs();
+    const device = await connectAsync(`mqtt://127.0.0.1:${gateway.port}`, { reconnectPeriod: 0 });
+    onTestFinished(() => void device.end(true));
+    disk.breakDevice(true);
+    device.on('error', () => {}).publish('filler', 'x'.repeat(20_000), { qos: 1 });
+    await poll(() => gateway.log.includes('STO-FAILED'));
+    await gateway.kill();
+    // The kernel fails to write what was left, and from then on takes it for written.
+    spawnSync('sync', ['--data', `${disk.folder}/t.db-wal`, `${disk.folder}/rows.db-wal`]);
+    disk.breakDevice(false);
+    await gateway.start();
+    await runUntilCut(() => poll(() => acknowledged.length >= 100));
+    expect([acknowledged.length >= 100, await losses()]).toEqual([true, NOTHING_LOST]);
+  });
+
   it('lose nothing that was acknowledged after the device had failed a flush', async () => {
     const { disk, gateway, acknowledged, wrapLogs, runUntilCut, losses } = await site();
     await wrapLogs();

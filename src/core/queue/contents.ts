@@ -138,6 +138,11 @@ export abstract class QueueContents implements LaneOwner {
     return this.store !== null && this.setup.dead !== true && this.capacity.limits.assured === undefined;
   }
 
+  /** The topic filters that fill it, as far as they are known. */
+  get filters(): string[] {
+    return [...(this.user?.filters?.() ?? this.rules.map(({ localTopic }) => localTopic))];
+  }
+
   get inLine(): number {
     let count = this.length;
     for (let i = 0; i < this.lanes.length; i++) count -= this.lanes[i].parked + (this.lanes[i].shelf?.asideCount ?? 0);

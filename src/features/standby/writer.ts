@@ -11,7 +11,7 @@ import type { Log } from '../../core/base/log/log.ts';
 import { Mutex } from '../../core/base/mutex.ts';
 import { DurableJournal } from '../../core/store/journal/journal.ts';
 import type { JournalOptions } from '../../core/store/journal/options.ts';
-import type { Space, ToWriter } from '../../core/store/journal/protocol.ts';
+import { REOPEN_PART, type Space, type ToWriter } from '../../core/store/journal/protocol.ts';
 import { readBatch } from '../../core/store/journal/write-batch.ts';
 import type { StoreWriter, ThreadUser, WriterLink } from '../../core/store/journal/writer.ts';
 import type { StoreContents } from '../../core/store/sqlite/opening.ts';
@@ -238,7 +238,7 @@ export class PostgresWriter implements StoreWriter, WriterLink {
   /** Full at the limit, until usage drops to 95 %. The server's disk shows only as a failed batch. */
   private space(): Space {
     const { usedBytes, maxSize, writtenBytes } = this;
-    this.full = usedBytes >= maxSize * (this.full ? 0.95 : 1);
+    this.full = usedBytes >= maxSize * (this.full ? REOPEN_PART : 1);
     const roomBytes = Math.max(0, maxSize - usedBytes);
     const { full } = this;
     return { databaseBytes: usedBytes, freeBytes: 0, roomBytes, walBytes: 0, writtenBytes, checkpoints: 0, full };

@@ -1,10 +1,14 @@
 // How the pipes of a native socket end, and what that means for the messages on their way.
 import { setImmediate as nextRound } from 'node:timers/promises';
 import { describe, expect, test, vi } from 'vitest';
+import { SMALL_BYTES } from '../../../src/core/base/net/sp-limits.ts';
 import { TRIAL_MS } from '../../../src/core/sp/receipts.ts';
 import { frameHex } from '../../harness/raw-sp.ts';
 import { sendText } from '../../harness/sp-sockets.ts';
 import { FULL, framed, KNOWN, listening, URL } from './bench.ts';
+
+/** Large enough to go on trial. */
+const LARGE = 'a'.repeat(SMALL_BYTES);
 
 describe('by us', () => {
   test('a URL takes only its own peers along, and a waiting sender is offered only the others', async () => {
@@ -131,12 +135,12 @@ describe('by the peer', () => {
   ])('its reset may follow for 100 ms; if one does (%s), a message on trial is %s', async (isReset, state) => {
     const { socket, clock, watch, connect, send } = await listening('push0');
     const peer = connect(true, { discarded: () => isReset });
-    send('a');
+    send(LARGE);
     const receipt = socket.receipt();
     peer.endInput();
     expect(watch.events.at(-1)).toMatchObject({ kind: 'pipe-down', reason: 'closed by peer' });
     await clock.advanceAsync(99);
-    expect([peer.output, receipt.state()]).toEqual([framed('a'), 'waiting']);
+    expect([peer.output, receipt.state()]).toEqual([framed(LARGE), 'waiting']);
     await clock.advanceAsync(1);
     expect([peer.closed, receipt.state()]).toEqual([true, state]);
   });
@@ -167,7 +171,7 @@ describe('by the peer', () => {
   test('a failed write loses the messages on trial, for good', async () => {
     const { socket, clock, connect, send } = await listening('push0');
     const peer = connect();
-    send('a');
+    send(LARGE);
     const receipt = socket.receipt();
     peer.taken = false;
     send('b');

@@ -1,6 +1,7 @@
 // What a native socket receives from its peers and sends to them.
 import { setImmediate as nextRound } from 'node:timers/promises';
 import { describe, expect, test, vi } from 'vitest';
+import { SMALL_BYTES } from '../../../src/core/base/net/sp-limits.ts';
 import { UNLABELLED } from '../../../src/core/sp/pattern.ts';
 import { TRIAL_MS } from '../../../src/core/sp/receipts.ts';
 import type { PipeGate } from '../../../src/core/sp/sp.ts';
@@ -227,7 +228,7 @@ describe('output', () => {
   test('a message for several peers is safe once one of them has it', async () => {
     const { socket, clock, connect, send } = await listening('pub0');
     const [reset, ending] = [connect(), connect()];
-    send('abc');
+    send('a'.repeat(SMALL_BYTES));
     const receipt = socket.receipt();
     reset.close({ by: 'error', error: 'ECONNRESET' });
     await nextRound();
@@ -235,7 +236,7 @@ describe('output', () => {
     ending.endInput();
     expect([receipt.state(), receipt.closing?.(), ending.closed]).toEqual(['waiting', true, false]);
     await clock.advanceAsync(TRIAL_MS);
-    expect([receipt.state(), socket.stats.messagesSent, socket.stats.bytesSent]).toEqual(['taken', 2, 6]);
+    expect([receipt.state(), socket.stats.messagesSent, socket.stats.bytesSent]).toEqual(['taken', 2, 2 * SMALL_BYTES]);
   });
 
   test('a gate holds live frames back, and lets them pass one by one while the peer has room', async () => {

@@ -398,3 +398,17 @@ describe('the end', () => {
     expect(String(await new Promise((resolve) => connection.onData(resolve)))).toBe('ab');
   });
 });
+
+test('a rough question about unread bytes may keep the last answer, but notices that all is read', async () => {
+  await needs('sock_diag');
+  const { connection, peer } = await connected('unix');
+  const read = (bytes: number): number => readSync(descriptorOf(peer), Buffer.alloc(bytes), 0, bytes, null);
+  const { peerState } = connection;
+  connection.offer(Buffer.alloc(10));
+  const answers = [peerState.unreadBytes(true)];
+  read(4);
+  answers.push(peerState.unreadBytes(true), peerState.unreadBytes());
+  read(6);
+  answers.push(peerState.unreadBytes(true));
+  expect(answers).toEqual([10, 10, 6, 0]);
+});

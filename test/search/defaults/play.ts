@@ -3,7 +3,7 @@ import { rmSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorText } from '../../../src/core/base/errors.ts';
 import { KillGateway, type Program } from '../../harness/kill-gateway.ts';
-import { poll } from '../../harness/wait.ts';
+import { poll, until } from '../../harness/wait.ts';
 import { Account, excuseOutage, roomFor } from './judge.ts';
 import { FAR_ENDS, type FarEnd } from './receivers.ts';
 import { HOLDERS, type HolderKind, type ReceiverKind, type Scene, type SourceKind, type Step } from './scene.ts';
@@ -72,7 +72,7 @@ class Stage {
     gateway.conf = [confOf(scene), ...[...ends, ...sources.values()].map(({ conf }) => conf)].join('\n');
     await this.start();
     for (const party of parties.values()) await this.arrive(party);
-    for (const step of scene.steps) await this.take(step);
+    for (const step of scene.steps) await this.takeInTime(step);
     for (const party of parties.values()) await this.arrive(party);
     for (const party of parties.values()) await this.settle(party);
     await this.compareDrops();
@@ -181,6 +181,17 @@ class Stage {
       (await this.get<{ name: string; messages: number }>('/queues')).find(({ name }) => name === 'mqtt:denying')
         ?.messages ?? 0;
     while ((await waiting()) > 0) await publishAll(gateway.port, 'side/allowed', payloads.slice(0, 100));
+  }
+
+  /** Throws if a step does not end, as when the gateway holds its source back for good. */
+  private async takeInTime(step: Step): Promise<void> {
+    let hasEnded = false;
+    const taken = this.take(step).finally(() => {
+      hasEnded = true;
+    });
+    const progress = (): number =>
+      [...this.parties.values()].reduce((sum, { account }) => sum + account.missingCount, 0);
+    await Promise.race([taken, until(() => hasEnded, `the step ${JSON.stringify(step)} ends`, { progress })]);
   }
 
   private async restart(kind: 'stop' | 'kill'): Promise<void> {

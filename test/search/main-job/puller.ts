@@ -1,4 +1,4 @@
-// A pull0 worker that reads its socket itself, so that a story decides what it has read and what its socket holds.
+// A pull0 or pair0 process that reads its socket itself, so that a story decides what it has read.
 import { once } from 'node:events';
 import { readSync } from 'node:fs';
 import { connect, createServer, type Server, type Socket } from 'node:net';
@@ -26,11 +26,13 @@ export class Puller {
   private readonly lines: Line[] = [];
   private readonly buffer = Buffer.alloc(BYTES.quick);
   private readonly timer = setInterval(() => this.tick(), TICK_MS);
+  private readonly greeting: string;
   private server: Server | null = null;
   private dials = false;
 
   /** @param where the path of a Unix socket, or a port */
-  constructor(where: string | number) {
+  constructor(where: string | number, greeting: string = HELLO.pull) {
+    this.greeting = greeting;
     this.address = typeof where === 'string' ? { path: where } : { port: where, host: '127.0.0.1' };
   }
 
@@ -47,13 +49,6 @@ export class Puller {
     await once(this.server.listen(this.address), 'listening');
   }
 
-  /** Empties its sockets without taking the frames, and returns their numbers. */
-  heldFrames(): number[] {
-    const held: number[] = [];
-    for (const line of this.lines) while ((this.read(line, BYTES.quick, held) ?? 0) > 0);
-    return held;
-  }
-
   /** Ends its connections as the kernel does for a process that is killed, and starts again. */
   kill(): void {
     for (const { socket } of this.lines.splice(0))
@@ -68,7 +63,7 @@ export class Puller {
   }
 
   private greet(socket: Socket): void {
-    socket.on('error', () => {}).write(Buffer.from(HELLO.pull, 'hex'));
+    socket.on('error', () => {}).write(Buffer.from(this.greeting, 'hex'));
     this.lines.push({ socket, greeting: 8, rest: Buffer.alloc(0) });
   }
 
@@ -76,12 +71,11 @@ export class Puller {
     const [line] = this.lines;
     if (this.pace === 'hung') return;
     if (line === undefined && this.dials) this.greet(connect(this.address).pause());
-    if (line !== undefined && this.read(line, BYTES[this.pace], this.got) === null)
-      this.lines.shift()?.socket.destroy();
+    if (line !== undefined && this.read(line, BYTES[this.pace]) === null) this.lines.shift()?.socket.destroy();
   }
 
   /** Returns the number of bytes, or null at the end of the connection. */
-  private read(line: Line, maxBytes: number, into: number[]): number | null {
+  private read(line: Line, maxBytes: number): number | null {
     if (line.socket.destroyed) return null;
     if (line.socket.connecting) return 0;
     let count: number;
@@ -94,7 +88,7 @@ export class Puller {
     const head = 'path' in this.address ? 9 : 8;
     let bytes = Buffer.concat([line.rest, this.buffer.subarray(skipped, count)]);
     while (bytes.length >= head && bytes.length >= head + bytes.readUInt32BE(head - 4)) {
-      into.push(Number.parseInt(bytes.toString('latin1', head, head + 12), 10));
+      this.got.push(Number.parseInt(bytes.toString('latin1', head, head + 12), 10));
       bytes = bytes.subarray(head + bytes.readUInt32BE(head - 4));
     }
     line.greeting -= skipped;

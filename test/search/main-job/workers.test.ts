@@ -8,8 +8,8 @@ const program = await gatewayProgram();
 afterAll(() => program.remove());
 
 const first = Number(process.env.SEED ?? 1);
-test.concurrent.for(Array.from({ length: rounds(8, 96) }, (_, i) => first + i))(
-  'workers that hang, lag and are killed lose no acknowledged reading, with seed %i',
+test.concurrent.for(Array.from({ length: rounds(12, 96) }, (_, i) => first + i))(
+  'processes that hang, lag and are killed lose no acknowledged reading, with seed %i',
   async (seed) => {
     const { told, faults } = await playWorkers(program, seed);
     expect(faults, told.join('\n')).toEqual([]);

@@ -1,10 +1,10 @@
-// Drawn stories of a `push` bridge with a store. Its workers hang, lag and are killed, and the gateway is stopped and
-// killed. A default bridge may lose only what the socket of a killed worker held, and a spool nothing.
-import { readFileSync } from 'node:fs';
+// Drawn stories of a `push` or `pair` bridge with a store. Its processes hang, lag and are killed, and the gateway is
+// stopped and killed. No frame that a process has not read may be lost.
 import { setTimeout as pause } from 'node:timers/promises';
 import { KillGateway, type Program } from '../../harness/kill-gateway.ts';
 import { freePort } from '../../harness/port.ts';
 import { Random } from '../../harness/random.ts';
+import { HELLO } from '../../harness/raw-sp.ts';
 import { poll, until } from '../../harness/wait.ts';
 import { publishAll } from '../defaults/sources.ts';
 import { type Pace, Puller } from './puller.ts';
@@ -24,21 +24,21 @@ export interface WorkerStory {
   readonly faults: string[];
 }
 
-/** Eight seeds in a row cover every combination of spool, mode and transport. */
+/** Eight seeds in a row cover every combination of spool, mode and transport. Every third has a `pair`. */
 export async function playWorkers(program: Program, seed: number): Promise<WorkerStory> {
   const random = new Random(seed);
   const [hasSpool, dials, isTcp] = [1, 2, 4].map((bit) => (seed & bit) !== 0);
+  const type = seed % 3 === 0 ? 'pair' : 'push';
   const gateway = new KillGateway(program, '');
   const place = async (name: string) => (isTcp ? await freePort() : `${gateway.folder}/${name}`);
   const places = [await place('a')];
-  if (random.below(2) === 0) places.push(dials ? await place('b') : places[0]);
+  if (random.below(2) === 0 && type === 'push') places.push(dials ? await place('b') : places[0]);
   const urls = [...new Set(places)].map((where) => (isTcp ? `tcp://127.0.0.1:${where}` : `ipc://${where}`));
-  const keys = `mode = ${dials ? 'dial' : 'listen'}, push_url = ${JSON.stringify(urls)}, spool = ${hasSpool ? '1GB' : 0}`;
+  const keys = `mode = ${dials ? 'dial' : 'listen'}, ${type}_url = ${JSON.stringify(urls)}, spool = ${hasSpool ? '1GB' : 0}`;
   gateway.conf = `listeners.tcp.bind = "127.0.0.1:0", persistence.path = "{dir}/t.db"
-    bridges.nng.push.w { enable = true, ${keys}, forwards = [{ local_topic = "in/#", frame = payload }] }`;
-  const workers = places.map((where) => new Puller(where));
+    bridges.nng.${type}.w { enable = true, ${keys}, forwards = [{ local_topic = "in/#", frame = payload }] }`;
+  const workers = places.map((where) => new Puller(where, type === 'push' ? HELLO.pull : HELLO.pair0));
   const told = [`${workers.length} workers, ${keys}`];
-  const excused = new Set<number>();
   /** The oldest unread frame at each kill of a worker. */
   const oldestUnread: number[] = [];
   let [sent, mayRepeat] = [0, false];
@@ -49,19 +49,13 @@ export async function playWorkers(program: Program, seed: number): Promise<Worke
       'in/a',
       Array.from({ length: count }, () => `${sent++}`.padEnd(bytes)),
     );
-  const kill = async (worker: Puller): Promise<void> => {
+  const kill = (worker: Puller): void => {
     oldestUnread.push(missing()[0]);
-    if (hasSpool || dials) return worker.kill();
-    // A gateway that ran meanwhile would fill the socket again.
-    gateway.signal('SIGSTOP');
-    await until(() => readFileSync(`/proc/${gateway.pid}/stat`, 'utf8').includes(') T '));
-    for (const number of worker.heldFrames()) excused.add(number);
     worker.kill();
-    gateway.signal('SIGCONT');
   };
   const missing = (): number[] => {
     const got = new Set(workers.flatMap((worker) => worker.got));
-    return Array.from({ length: sent }, (_, i) => i).filter((number) => !got.has(number) && !excused.has(number));
+    return Array.from({ length: sent }, (_, i) => i).filter((number) => !got.has(number));
   };
 
   try {
@@ -78,7 +72,7 @@ export async function playWorkers(program: Program, seed: number): Promise<Worke
       told.push(`${workers.map(({ pace }) => pace)}: ${count} of ${bytes} bytes, then ${event}`);
       await publish(count, bytes);
       mayRepeat ||= event !== 'none';
-      if (event === 'worker is killed') await kill(victim);
+      if (event === 'worker is killed') kill(victim);
       else if (event !== 'none') await gateway[event]().then(() => gateway.start());
       await pause(random.below(300));
     }
@@ -86,7 +80,7 @@ export async function playWorkers(program: Program, seed: number): Promise<Worke
     const progress = (): number => workers.reduce((sum, { got }) => sum + got.length, 0);
     await poll(() => missing().length === 0, { patienceMs: 20_000, progress });
     const [lost, all] = [missing(), workers.flatMap(({ got }) => got)];
-    const firsts = [...new Set(all)].filter((number) => !excused.has(number));
+    const firsts = [...new Set(all)];
     // Two closes on one frame look like its refusal, so the next may overtake it [exception 9].
     const ordered = firsts.filter((number) => oldestUnread.indexOf(number) === oldestUnread.lastIndexOf(number));
     const faults = [

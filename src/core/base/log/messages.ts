@@ -125,6 +125,7 @@ export const MESSAGES = {
   'QUE-DAMAGED': 'a stored block of a queue is damaged; its messages are skipped',
   'QUE-DEAD-DROPPED': 'the oldest dead letters of a queue make room: see its dead_letters, or persistence.max_size',
   'QUE-DEAD-LETTER': 'a message cannot be delivered and is moved to the dead letters',
+  'QUE-DISCARDED': 'a stop discards the messages that wait in a backlog, since it is only in memory',
   'QUE-FULL': 'a queue is full; the key gives it more room',
   'QUE-MOVED': 'an operator, or the change of a rule, has moved messages to a queue',
   'QUE-PAUSED': 'the receiver of a queue takes nothing; its messages are kept, and it is probed',

@@ -6,6 +6,9 @@ import type { OpenOptions } from '../sqlite/open.ts';
 import type { Pack } from '../sqlite/restore.ts';
 import type { Moment, Noted } from './time.ts';
 
+/** A store that has reached max_size stays full until it is below this part of that size. */
+export const REOPEN_PART = 0.95;
+
 /** The writer's workerData. */
 export interface WriterOptions extends OpenOptions {
   readonly now: Moment;

@@ -5,7 +5,7 @@ import { readFileSync, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { setTimeout as after } from 'node:timers';
 import { roomIn } from '../../base/system/disk-room.ts';
-import type { Space, WriterOptions } from '../journal/protocol.ts';
+import { REOPEN_PART, type Space, type WriterOptions } from '../journal/protocol.ts';
 import type { Statement } from './driver.ts';
 import type { OpenDatabase } from './open.ts';
 
@@ -174,7 +174,7 @@ export class Upkeep {
    * full until it is below 95 % of max_size and the disk has 1.25 times the reserve free.
    */
   private updateFullness(usedBytes: number, freeBytes: number): Pick<Space, 'diskFull' | 'diskLimits'> {
-    const limit = this.options.maxSize * (this.full ? 0.95 : 1);
+    const limit = this.options.maxSize * (this.full ? REOPEN_PART : 1);
     const disk = roomIn(dirname(this.path));
     const reserve = Math.min(RESERVE_BYTES, disk.totalBytes / 10) * (this.full ? 1.25 : 1);
     const spareBytes = disk.freeBytes - reserve;

@@ -71,7 +71,7 @@ const FORWARD_KEYS = {
       'Highest QoS used by the rule. ' +
       'Above 0, the publisher is acknowledged only once the frame is queued for every peer. ' +
       'Absent = as published if the bridge has a spool. Without one, no publisher waits for a peer, ' +
-      'and a push or pair stores the messages of QoS 1 and 2 that have to wait.',
+      'and a push or pair with a store keeps each message of QoS 1 and 2 until the process has read it.',
     when: ALWAYS,
   }),
   retain: word(['any', 'live', 'retained'], {

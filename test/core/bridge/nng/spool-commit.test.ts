@@ -1,6 +1,7 @@
 // What a spool writes for a publisher that waits for each acknowledgement. The gateway runs on the fake clock.
 import { connect } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
+import { SMALL_BYTES } from '../../../../src/core/base/net/sp-limits.ts';
 import type { Hold } from '../../../../src/core/mqtt/message.ts';
 import type { Admitted } from '../../../../src/core/mqtt/outcome.ts';
 import { QUICK_MS } from '../../../../src/core/store/journal/event.ts';
@@ -8,7 +9,7 @@ import { StallRig } from '../../../gateway/stalls/cases.ts';
 import { HELLO } from '../../../harness/raw-sp.ts';
 import { turns, until } from '../../../harness/wait.ts';
 
-const GREETINGS = { push: HELLO.pull, pair: '0053500000100000' } as const;
+const GREETINGS = { push: HELLO.pull, pair: HELLO.pair0 } as const;
 
 async function start(type: keyof typeof GREETINGS, spool = '1MB') {
   const rig = new StallRig();
@@ -42,7 +43,6 @@ async function start(type: keyof typeof GREETINGS, spool = '1MB') {
     return (outcome as Admitted).hold as Hold;
   };
   const commits = (): number => metrics.value('tidegate_store_batches_total') ?? 0;
-  // The first frame is on trial, and so is written.
   const first = publish('first');
   await until(() => !first.open && has('first'));
   for (let i = 0; i < 3; i++) {
@@ -83,9 +83,9 @@ test.for(['push', 'pair'] as const)('nothing is stored for the worker of a %s th
 test('beside a worker that hangs, the readings of a healthy one cost no commit', async () => {
   const { rig, worker, join, publish, commits } = await start('push');
   const healthy = await join();
-  // Its first frame is on trial, and the other worker keeps the next one.
+  // One of the two frames stays unread at the worker that hangs.
   worker.pause();
-  const early = [publish('trial'), publish('stuck')];
+  const early = [publish('one'), publish('two')];
   await rig.pass(1);
   await until(() => early.every((hold) => !hold.open));
   await rig.pass(5);
@@ -105,7 +105,7 @@ test('beside a worker that hangs, the readings of a healthy one cost no commit',
 test('a frame that goes on trial, and one behind it, are committed without a wait', async () => {
   const { publish, commits } = await start('push');
   const before = commits();
-  for (const text of ['a larger frame', 'next']) {
+  for (const text of ['x'.repeat(SMALL_BYTES + 1), 'next']) {
     const hold = publish(text);
     await until(() => !hold.open);
     expect(hold.outcome).toBe(0);
@@ -126,3 +126,20 @@ test('a worker that stops reading delays one commit, and no acknowledgement come
   await until(() => !second.open);
   expect([first.outcome, second.outcome, commits()]).toEqual([0, 0, before + 2]);
 });
+
+test.for(['0', '1MB'])(
+  'a command that was read has left the queue at once, even as the longest frame (spool %s)',
+  async (spool) => {
+    const { rig, publish, commits, arrived } = await start('push', spool);
+    const before = commits();
+    const hold = publish('reboot'.padEnd(4000));
+    await arrived('reboot'.padEnd(4000));
+    await turns(2);
+    await rig.clock.advanceAsync(1);
+    expect([hold.open, rig.site.gateway.broker.queues.find('nng:push:b')?.depth, commits()]).toEqual([
+      false,
+      0,
+      before,
+    ]);
+  },
+);

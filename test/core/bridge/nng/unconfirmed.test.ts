@@ -21,3 +21,15 @@ test('a peer that hangs holds up only its own frames', () => {
   expect(frames.removeDecided()).toEqual({ taken: [sent[2]], lost: [sent[3]] });
   expect(frames.aheadOf(sent[1].receipt)).toBe(sent[0]);
 });
+
+test('the wait that paces the polls is that of the quickest peer', () => {
+  const [frames, hung, quick] = [new UnconfirmedFrames(), {}, {}];
+  for (const [series, sentMs] of [
+    [hung, 10],
+    [quick, 500],
+    [quick, 600],
+    [{}, 20],
+  ] as const)
+    frames.add({ ...frame(series, 'waiting'), sentMs });
+  expect(frames.waitingSinceMs).toBe(500);
+});
