@@ -131,7 +131,13 @@ export class AckDelay {
    * @param gapMs the part of it after the last acknowledgement
    */
   private account(intervalMs: number, gapMs: number, unanswered: number): void {
-    const { period, window, roundTripMs, inFlight } = this;
+    const { period, window, inFlight } = this;
+    // A timer makes up for a message that we have read late. A publisher that waits is never that early.
+    if (window !== null && (unanswered > 0 || gapMs < window.singleTripMs - this.parts.journal.ackDelayMs / 3))
+      window.singleTripMs = 0;
+    const isSingle = window !== null && inFlight === 1 && !Number.isFinite(this.firstWindowLeftMs);
+    // A wrong guess about a longer time is harmless, since such a device draws on the budget of step 6.
+    const roundTripMs = isSingle && this.roundTripMs < PAUSE_MS ? window.singleTripMs : this.roundTripMs;
     const silentMs = this.delayMs > 0 ? intervalMs - gapMs : 0;
     // A message that comes sooner than a round trip after an acknowledgement is no reaction to it.
     const idleMs = gapMs < 0.8 * roundTripMs ? gapMs : Math.max(0, gapMs - 1.2 * roundTripMs);
@@ -139,8 +145,6 @@ export class AckDelay {
       window.messages++;
       // More in flight proves that the last silence did not show the window.
       if (unanswered >= window.size) window.size = window.fallbackSize;
-      // A timer whose period is close to the round trip must not keep a window for good.
-      if (idleMs === 0 && unanswered === 0 && inFlight === 1) window.idleMs += Math.abs(gapMs - roundTripMs);
       // With room in its window it was not waiting, although Nagle's algorithm makes its messages follow our answers.
       const hadRoom = inFlight < commitAt(window);
       window.idleMs += hadRoom ? intervalMs - Math.min(gapMs - idleMs, 1.2 * window.roundTripMs) : idleMs;
@@ -298,16 +302,23 @@ class WindowEvidence {
   private readonly longest = { silentMs: 0, noFasterMs: 0 };
   /** The most in flight, lowered whenever the allowance is used up. */
   private latelyInFlight = 0;
+  /**
+   * Whether the time after CONNACK was a round trip, or the period of a timer. A device on a timer answers a delayed
+   * acknowledgement sooner by the delay, and one that waits does not. So this is by how much the messages came
+   * sooner than that time, less half of the delays.
+   */
+  private earlyMs = 0;
 
   sent(inFlight: number): void {
     this.latelyInFlight = Math.max(this.latelyInFlight, inFlight);
   }
 
   /** @param first nothing was charged before it */
-  add({ silentMs, gapMs, inFlight, roundTripMs }: Silence, first: boolean, single: boolean): void {
+  add({ silentMs, gapMs, inFlight, overlaps, roundTripMs }: Silence, first: boolean, single: boolean): void {
     const { longest } = this;
-    if (first) longest.silentMs = this.changes = this.most = 0;
+    if (first) longest.silentMs = this.changes = this.most = this.earlyMs = 0;
     else this.changes += inFlight === this.inFlight ? -1 : 1;
+    this.earlyMs += Math.max(0, roundTripMs - (overlaps ? 0 : gapMs)) - silentMs / 2;
     this.inFlight = inFlight;
     this.most = Math.max(this.most, inFlight);
     if (single && silentMs < longest.silentMs) return;
@@ -334,6 +345,7 @@ class WindowEvidence {
       fallbackSize: gapMs < JITTER_MS && this.most > FIRST_MESSAGES ? Math.max(size, this.most) : size,
       doubtfulGapMs,
       roundTripMs: overlaps ? roundTripMs : Math.min(roundTripMs, gapMs),
+      singleTripMs: size === 1 && this.earlyMs <= 0 ? roundTripMs : 0,
     };
   }
 }
@@ -350,13 +362,16 @@ interface PublisherWindow {
   readonly doubtfulGapMs: number | null;
   /** Measured again at the full window, since the time after CONNACK includes any wait for something to send. */
   readonly roundTripMs: number;
+  /** The round trip while it has one message in flight. 0 unless delays have shown that it waits for each. */
+  singleTripMs: number;
   /** Its messages so far, and the time between them that it did not spend waiting for us. */
   messages: number;
   idleMs: number;
 }
 
 function newWindow(size: number, noFasterMs: number): PublisherWindow {
-  return { size, fallbackSize: size, noFasterMs, doubtfulGapMs: null, roundTripMs: 0, messages: 0, idleMs: 0 };
+  const unmeasured = { doubtfulGapMs: null, roundTripMs: 0, singleTripMs: 0 };
+  return { size, fallbackSize: size, noFasterMs, ...unmeasured, messages: 0, idleMs: 0 };
 }
 
 /** Only the first messages count, so that a hiccup in a long burst does not cost another ack_delay. */

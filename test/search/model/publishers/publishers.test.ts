@@ -143,6 +143,28 @@ describe('commits a second', () => {
     expect(rate).toBeLessThanOrEqual(most);
   });
 
+  test.each([100, 150, 200, 300])(
+    'are at most 5.5 after a busy start, for devices that set a timer of %i ms at CONNACK',
+    async (periodMs) => {
+      const random = new Random(periodMs);
+      // For ten seconds, the gateway reads nothing during 300 ms of each.
+      const readMs = (ms: number): number => (ms < 10_000 && ms % 1000 < 300 ? ms - (ms % 1000) + 300 : ms);
+      const rate = await Plant.with(AWAY, (plant) => {
+        const run = async (clientId: string): Promise<void> => {
+          await sleep(plant.clock, random.below(5000));
+          const device = await plant.connect(clientId, 0);
+          const connackMs = plant.clock.mono();
+          const dueMs = (n: number): number => readMs(connackMs + (n + 1) * periodMs);
+          await sleep(plant.clock, dueMs(0) - connackMs);
+          await device.send({ count: 1e6, window: 1000, everyMs: (n) => dueMs(n + 1) - dueMs(n) });
+        };
+        for (let i = 0; i < 20; i++) void run(`device ${i}`);
+        return plant.commitRate(25_000, 30_000, 20_000 / periodMs);
+      });
+      expect(rate).toBeLessThanOrEqual(5.5);
+    },
+  );
+
   test.each([
     { stored: false, most: 4 },
     { stored: true, most: 10 },

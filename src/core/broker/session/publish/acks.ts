@@ -83,7 +83,7 @@ export class Acks {
     return this.pubacks;
   }
 
-  /** The client has made a request. The first one after CONNACK shows its round trip. */
+  /** The client has made a request. The first one after CONNACK shows how long its round trip is at most. */
   heard(): void {
     if (this.roundTripMs < 0) this.roundTripMs = this.parts.clock.mono() - this.connackMs;
   }
