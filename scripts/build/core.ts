@@ -48,7 +48,7 @@ function lazyModules(): Set<string> {
 }
 
 function isOtherCommand(importer: string, wanted: string): boolean {
-  if (importer === COMMANDS) return wanted !== './start.ts';
+  if (importer === COMMANDS) return wanted !== './start.ts' && wanted !== './check.ts';
   // What a feature declares besides its parts and routes belongs to commands.
   return path.basename(importer) === 'feature.ts' && !/^\.\/(?:part|routes)\b/.test(wanted);
 }

@@ -197,7 +197,7 @@ export async function runCli(argv: readonly string[], io: Io): Promise<number> {
     const instead = INSTEAD.get(argv[0]);
     if (instead !== undefined) throw new GatewayError('CLI-USAGE', `unknown command '${argv[0]}'; ${instead}`);
     // The features bring the keys of the configuration, which a client such as `pub` need not load.
-    const isOwn = COMMANDS.some(({ name }) => name === argv[0]);
+    const isOwn = argv[0] === '--version' || COMMANDS.some(({ name }) => name === argv[0]);
     program = await programWith(isOwn ? COMMANDS : await allCommands(), ({ name }) => name === wanted, context, argv);
     if (argv.length === 0) program.help({ error: true });
     await program.parseAsync([...argv], { from: 'user' });

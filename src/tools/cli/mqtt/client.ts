@@ -48,6 +48,10 @@ function clientOptions(settings: ClientSettings, reconnect: boolean): IClientOpt
     connectTimeout: CONNECT_MS,
     reconnectPeriod: reconnect ? RECONNECT_MS : 0,
     resubscribe: false,
+    // That cache takes a buffer for each of the 65,536 packet ids, before the first packet is sent.
+    writeCache: false,
+    // The package's own log takes time for each packet even while it is off. -d shows the packets.
+    log: () => {},
     properties: properties.get('connect'),
     will,
   };

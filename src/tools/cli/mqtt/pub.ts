@@ -102,7 +102,9 @@ class Sender {
     this.client.publish(topic, payload, options, (error) => {
       this.open--;
       if (error != null) this.failure ??= new GatewayError('CLI-FAILED', `not published: ${errorText(error)}`, error);
-      this.wake?.();
+      // After all acknowledgements of this read, so that the messages that they make room for share one write.
+      if (this.wake !== null) setImmediate(this.wake);
+      this.wake = null;
     });
   }
 

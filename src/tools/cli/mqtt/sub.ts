@@ -70,6 +70,8 @@ class Printer {
   private finish: () => void = () => {};
   private over = false;
   private seen = 0;
+  /** Messages of QoS 0 that were read together share a write, since nothing acknowledges them. */
+  private unwritten: Buffer[] = [];
   private readonly flags: SubFlags;
   private readonly client: MqttClient;
   private readonly io: Io;
@@ -95,7 +97,13 @@ class Printer {
     // A batch is acknowledged as a whole, so all its messages are printed, even beyond -C.
     const packets = this.flags.unpack === true ? unpacked(packet, (text) => this.warn(text)) : [packet];
     for (const one of packets) this.print(one, one === packet);
+    if (packet.qos > 0 || this.flags.removeRetained === true) this.flush();
     return true;
+  }
+
+  private flush(): void {
+    if (this.unwritten.length > 0) this.io.stdout.write(Buffer.concat(this.unwritten));
+    this.unwritten = [];
   }
 
   private warn(text: string): void {
@@ -110,7 +118,7 @@ class Printer {
       this.client.publish(packet.topic, '', { retain: true, qos: 1 });
     if (flags.randomFilter < 100 && Math.random() * 100 >= flags.randomFilter) return;
     try {
-      this.io.stdout.write(this.show(packet, this.now()));
+      if (this.unwritten.push(this.show(packet, this.now())) === 1) setImmediate(() => this.flush());
     } catch (error) {
       this.warn(errorText(error));
       return;
@@ -121,6 +129,7 @@ class Printer {
 
   end(): void {
     this.over = true;
+    this.flush();
     // The message is acknowledged after this returns, so defer the close.
     setImmediate(this.finish);
   }
