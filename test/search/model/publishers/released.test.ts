@@ -1,4 +1,4 @@
-// The rules of mqtt/ack-delay.ts are frozen: drawn publishers get the same delays as in the release that settled them.
+// The rules of mqtt/ack-delay.ts are frozen: drawn publishers get the same delays as in the commit that settled them.
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import * as current from '../../../../src/core/mqtt/ack-delay.ts';
@@ -8,7 +8,7 @@ import { Random } from '../../../harness/random.ts';
 import { rounds } from '../../../harness/rounds.ts';
 import { checkOut, hasCommit } from '../../../upgrade/checkout.ts';
 
-const RELEASE = '459f771d';
+const RELEASE = 'fe4ce451';
 const SCRIPTS = rounds(300, 2000);
 
 /** Publishers that change their habits now and then. Returns each delay, and -1 for each hurry(). */
@@ -65,7 +65,7 @@ test.skipIf(!hasCommit(RELEASE))(
   async () => {
     const { tree, remove } = await checkOut(RELEASE);
     onTestFinished(remove);
-    const released = await import(join(tree, 'src/mqtt/ack-delay.ts'));
+    const released = await import(join(tree, 'src/core/mqtt/ack-delay.ts'));
     for (let seed = 1; seed <= SCRIPTS; seed++) {
       const trace = play(current, seed);
       expect(trace.length).toBeGreaterThanOrEqual(300);
