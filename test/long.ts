@@ -13,6 +13,7 @@ export const HEAVY: readonly string[] = [
   'test/e2e/{conversations,nng-backpressure,nng-stored,orderly-stop,overload}.test.ts',
   'test/gateway/absent-sessions.test.ts',
   'test/features/dry-runs/drawn.test.ts',
+  'test/features/tables/column-times.test.ts',
   'test/gateway/{probation,restarts,stalls/peers,stalls/stalls,stalls/table,stalls/waiting}.test.ts',
   'test/features/changes/model.test.ts',
   'test/tools/library/aedes/programs.test.ts',

@@ -13,7 +13,8 @@ it('an older reading after a kill leaves the newer one, and a rule that lags sti
     `rules.${name} { from = ${name}, to_table = t, set { d = "'x'", ${name} = "payload.n", time = "payload.t" } }`;
   const gateway = new KillGateway(
     await gatewayProgram(),
-    `listeners.tcp.bind = "127.0.0.1:0", persistence.path = "{dir}/t.db", log.level = info
+    `listeners.tcp { bind = "127.0.0.1:0", delay_acks = always }, log.level = info
+    persistence { path = "{dir}/t.db", ack_delay = 1s }
     tables.t { ${db.keys()}, key = d, commit_interval = 1ms }\n${rule('a')}\n${rule('b')}`,
   );
   onTestFinished(() => gateway.kill().then(db.stop));
@@ -32,10 +33,14 @@ it('an older reading after a kill leaves the newer one, and a rule that lags sti
     ['b', 11],
   ]);
   await gateway.stop();
-  await run([['a', 50]]);
+  // The table takes the second row before the store does, so that row does not come again after the kill.
+  await run([
+    ['a', 40],
+    ['a', 50],
+  ]);
   await gateway.kill();
   await run([
-    ['a', 20],
+    ['a', 45],
     ['b', 21],
   ]);
   expect(await rows()).toBe('50,21');

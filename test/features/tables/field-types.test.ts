@@ -5,12 +5,11 @@ import { memoryJournal } from '../../../src/core/store/memory.ts';
 import type { FillingRule } from '../../../src/features/rules/rules.ts';
 import { FIELDS_TABLE, FieldTypes } from '../../../src/features/tables/field-types.ts';
 
-function remembering() {
-  const state = new JournalTables(memoryJournal());
+function remembering(state = new JournalTables(memoryJournal())) {
   const rules: FillingRule[] = [];
   const types = new FieldTypes('t', 'm', { state, rules: () => rules });
   types.beginBatch();
-  return { types, stored: () => [...(state.all.get(`${FIELDS_TABLE}t`)?.keys() ?? [])] };
+  return { types, state, stored: () => [...(state.all.get(`${FIELDS_TABLE}t`)?.keys() ?? [])] };
 }
 
 it('a field of a batch that failed is not remembered when a later batch is taken', () => {
@@ -21,6 +20,12 @@ it('a field of a batch that failed is not remembered when a later batch is taken
   types.fieldFor('w', 1, []);
   types.accepted();
   expect([types.typeOf('v'), stored()]).toEqual([undefined, ['w']]);
+});
+
+it('a new writer begins with the stored types', () => {
+  const { types, state } = remembering();
+  types.fieldFor('v', 1, []);
+  expect(remembering(state).types.typeOf('v')).toBe('float');
 });
 
 it('the stored types are read again only when the rules change', () => {
