@@ -104,6 +104,11 @@ describe.skipIf(PYTHON === undefined)('the controller, with dist/main.js (needs 
     });
     const same = sh('python3 compare.py day.jsonl controller.py controller.py');
     expect(same).toMatchObject({ status: 0, stdout: expect.stringMatching(/^0 of \d+ setpoints differ\n$/) });
+    const versions =
+      'for v in 1 2; do mkdir $v; echo "from law import step" >$v/c.py; echo "step = lambda *_: $v" >$v/law.py; done';
+    expect(sh(`${versions}; python3 compare.py day.jsonl 1/c.py 2/c.py`).stdout).toMatch(
+      /^([1-9]\d*) of \1 setpoints/m,
+    );
     const lines = readFileSync(`${cwd}/day.jsonl`, 'utf8').trimEnd().split('\n');
     const deadlines = lines.map((line) => JSON.parse(line).time / 1000 + 3);
     expect(deadlines).toContain(setpoints[restartedCount + 1].deadline);
