@@ -6,6 +6,7 @@
 //  - Parts stop in reverse order, each within what is left of the deadline. A stopped part starts again with the next
 //    change.
 
+import type { Realm } from '../core/auth/realm.ts';
 import type { BlockPool } from '../core/base/bytes/writer.ts';
 import { type ResumedClock, within } from '../core/base/clock.ts';
 import { errorText, GatewayError } from '../core/base/errors.ts';
@@ -39,6 +40,8 @@ export class Effects {
   readonly disconnects = new Map<string, string>();
   /** What will not work, although the change is accepted. */
   readonly warnings: string[] = [];
+  /** The logins and rights of a listener after the change. Absent until the part `auth` is prepared. */
+  realmAfter?: (listener: string) => Realm;
   usersAdded = 0;
   usersRemoved = 0;
   usersChanged = 0;

@@ -4,6 +4,7 @@ import { within } from '../../core/base/clock.ts';
 import { errorText } from '../../core/base/errors.ts';
 import { LogFile } from '../../core/base/log/log-file.ts';
 import type { Bound } from '../../core/transport/transport.ts';
+import type { UpstreamTest } from './connect/verdict.ts';
 import { DatagramEntrance } from './datagrams.ts';
 import { Entrance, type EntranceContext } from './entrance.ts';
 import { PROXY_METRICS } from './metrics.ts';
@@ -123,11 +124,11 @@ export class Proxies {
   }
 
   /** The connected clients of a proxy that these options would refuse when they connect again. */
-  refusedBy(options: ProxyOptions): string[] {
+  refusedBy(options: ProxyOptions, couldTake: UpstreamTest): string[] {
     const entrance = this.entrances.get(options.name);
     if (!(entrance instanceof Entrance)) return [];
     const rules = makeRules(options, this.parts.env);
-    return entrance.served().flatMap((relay) => relay.refusedBy(rules) ?? []);
+    return entrance.served().flatMap((relay) => relay.refusedBy(rules, couldTake) ?? []);
   }
 
   /** Ends one session of a proxy, so that its client connects again under the present rules. */

@@ -22,7 +22,7 @@ import { helloName } from './connect/client-hello.ts';
 import { connectionFacts, type Facts, takeConnect } from './connect/facts.ts';
 import { type ConnectLayout, readLayout } from './connect/layout.ts';
 import { Preread, UNTAKEN } from './connect/preread.ts';
-import { Counted, judge, judgeForeign, type Passage } from './connect/verdict.ts';
+import { Counted, judge, judgeForeign, type Passage, type UpstreamTest, wouldRefuse } from './connect/verdict.ts';
 import type { ProxyHome } from './home.ts';
 import { FilterGuard } from './inspect/guard.ts';
 import type { Out } from './inspect/packet-stream.ts';
@@ -81,11 +81,10 @@ export class Relay {
     return this.state === 'local' || this.session?.isAccepted === true;
   }
 
-  /** The name of this client if those rules would refuse it, as far as their lists and routes tell; otherwise null. */
-  refusedBy(rules: ProxyRules): string | null {
+  /** The name of this client if those rules are certain to refuse it; otherwise null. */
+  refusedBy(rules: ProxyRules, couldTake: UpstreamTest): string | null {
     if (!this.rules.options.preread || !rules.options.preread) return null;
-    const verdict = judgeForeign(rules, { ...this.facts });
-    return 'refused' in verdict || verdict.upstream === null ? this.facts.clientId || this.client.remote : null;
+    return wouldRefuse(rules, this.facts, couldTake) ? this.facts.clientId || this.client.remote : null;
   }
 
   start(): void {

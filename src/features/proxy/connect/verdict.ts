@@ -131,6 +131,20 @@ export function judgeForeign(rules: ProxyRules, facts: Facts): ProxyRefusal | { 
   return decided(() => (isAllowed(rules, facts) ? { upstream: chooseUpstream(rules, facts) } : NOT_ALLOWED));
 }
 
+/** Whether a pool or the built-in broker could take a client with this user name. */
+export type UpstreamTest = (upstream: string, username: string | null) => boolean;
+
+/** Whether these rules are certain to refuse a client that has connected under others. Counts nothing. */
+export function wouldRefuse(rules: ProxyRules, known: Facts, couldTake: UpstreamTest): boolean {
+  const facts = { ...known };
+  if (rules.options.useIdentityAsUsername) facts.username = facts.certCn ?? facts.username;
+  const verdict = judgeForeign(rules, facts);
+  if ('refused' in verdict || verdict.upstream === null) return true;
+  if (rules.filter !== null && !new ClientFilter(rules.filter, facts).sound) return true;
+  const template = rules.set?.username;
+  return !couldTake(verdict.upstream, template === undefined ? facts.username : (template?.fill(facts) ?? null));
+}
+
 function admit(
   layout: ConnectLayout,
   rules: ProxyRules,

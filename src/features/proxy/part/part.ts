@@ -1,3 +1,4 @@
+import { couldKnow, type Realm } from '../../../core/auth/realm.ts';
 import { errorText, GatewayError } from '../../../core/base/errors.ts';
 import { LogFile } from '../../../core/base/log/log-file.ts';
 import { brief } from '../../../core/base/text/brief.ts';
@@ -6,8 +7,10 @@ import { snakeKeys } from '../../../core/base/text/snake-keys.ts';
 import type { PartWiring } from '../../../gateway/feature-parts.ts';
 import type { Part, Prepared, Transition } from '../../../gateway/lifecycle.ts';
 import type { JsonObject } from '../../../tools/admin/admin.ts';
-import type { ProxyConfig } from '../keys/config.ts';
+import type { UpstreamTest } from '../connect/verdict.ts';
+import type { ProxyConfig, UpstreamConfig } from '../keys/config.ts';
 import { Proxies } from '../proxies.ts';
+import { LOCAL } from '../proxy.ts';
 import { proxyTransports } from './transports.ts';
 
 const NAME_CHARACTERS = 100;
@@ -38,7 +41,10 @@ export class ProxiesPart implements Part {
     for (const proxy of enabled.filter(({ name }) =>
       changes.some((one) => one.part === 'proxy' && one.name === name),
     )) {
-      const refused = proxies.refusedBy(proxy);
+      const refused = proxies.refusedBy(
+        proxy,
+        upstreamTest(config.upstreams, effects.realmAfter?.(`proxy.${proxy.name}`)),
+      );
       if (refused.length === 0) continue;
       const client = JSON.stringify(brief(refused[0], NAME_CHARACTERS));
       effects.warnings.push(phrase('proxyRefuses', { name: proxy.name, n: refused.length, client }));
@@ -85,6 +91,15 @@ export class ProxiesPart implements Part {
       env: process.env,
     });
   }
+}
+
+/** @param realm the logins of the built-in broker */
+function upstreamTest(upstreams: readonly UpstreamConfig[], realm: Realm | undefined): UpstreamTest {
+  const closed = upstreams.filter(({ servers, discover }) => discover === null && servers.every(({ down }) => down));
+  return (upstream, username) =>
+    upstream === LOCAL
+      ? realm === undefined || couldKnow(realm, username)
+      : closed.every(({ name }) => name !== upstream);
 }
 
 /** Throws CFG-INVALID for an access log that cannot be opened. */

@@ -57,6 +57,14 @@ describe('a map', () => {
     expect(['example.org', 'a.example.org', 'xexample.org'].map(find)).toEqual(['own', 'own', 'default']);
   });
 
+  it.each([
+    [{ '.site.eu': 'mask', 'site.eu': 'text' }, false],
+    [{ 'site.eu': 'text', '.site.eu': 'mask' }, false],
+    [{ '.SITE.eu': 'mask', 'site.EU': 'text' }, true],
+  ])('prefers a text to the name that a mask stands for: %j', (values, ignoreCase) => {
+    expect(['site.eu', 'a.site.eu'].map(table(values, { ignoreCase }).find)).toEqual(['text', 'mask']);
+  });
+
   it('is case-sensitive by default, and uses masks only if enabled', () => {
     expect(table({ Dev: 'x' }).find('dev')).toBe('default');
     expect(table({ Dev: 'x' }, { ignoreCase: true }).find('dEV')).toBe('x');
