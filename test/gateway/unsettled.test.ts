@@ -67,13 +67,13 @@ test.each([
   expect((await site.call('GET', '/audit', undefined, login)).status).toBe(200);
 });
 
-test('the audit trail has no value of a request', async () => {
+test('the audit trail has no value of a request but a role', async () => {
   const site = await given('http_server.auth_type = no_auth');
   await site.call('POST', '/config', { values: { 'auth.password.ann': 'hush-hush' } });
   await site.call('POST', '/config/patch', { patch: { auth: { password: { bob: 'hush-hush' } } } });
   await site.call('PUT', '/users/eve', { role: 'admin', password: 'hush-hush' });
   const { data } = await site.call('GET', '/audit');
-  const keys = ['auth.password.ann', 'auth.password.bob', 'role password'];
+  const keys = ['auth.password.ann', 'auth.password.bob', 'role=admin password'];
   expect(data.map((entry: { keys: string }) => entry.keys).sort()).toEqual(keys);
   expect(JSON.stringify([data, site.logged])).not.toContain('hush');
 });

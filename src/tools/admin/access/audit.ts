@@ -1,5 +1,5 @@
-// Audit trail of the HTTP API: one log line per action, plus recent entries for the console. Of a body, only the
-// names of its keys and its switches are recorded: it contains passwords and payloads.
+// Audit trail of the HTTP API: one log line per action, plus recent entries for the console. Of a body, only what
+// audit-keys.ts chooses is recorded: it contains passwords and payloads.
 import type { Clock } from '../../../core/base/clock.ts';
 import type { Log } from '../../../core/base/log/log.ts';
 import { cutText } from '../../../core/base/text/cut.ts';
