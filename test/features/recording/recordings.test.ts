@@ -1,4 +1,5 @@
 // The recording file: queries by filter and time compared with a plain list, downsampling, and size limits.
+
 import { readdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import fc from 'fast-check';
@@ -6,6 +7,7 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import { matches } from '../../../src/core/mqtt/topic.ts';
 import { type Database, openDatabase } from '../../../src/core/store/sqlite/driver.ts';
 import { ArchiveRefused, Bounds, openArchive } from '../../../src/features/recording/file.ts';
+import { numberIn } from '../../../src/features/recording/number.ts';
 import { Past } from '../../../src/features/recording/past.ts';
 import type { RecordBatch } from '../../../src/features/recording/protocol.ts';
 import type { MessageRow } from '../../../src/features/recording/recording.ts';
@@ -162,6 +164,21 @@ test('a page reads only the payloads that it returns', () => {
   // Two are returned; one more was read but did not fit. Topics and publishers are read as bytes too.
   const payloads = read.filter((bytes) => bytes > '{"from":"c"}'.length);
   expect(payloads.reduce((sum, bytes) => sum + bytes, 0)).toBe(3 * large.length);
+});
+
+test.each([
+  ['10\0', '', 10],
+  ['"10"', '', 10],
+  [' +10\r\n', '', 10],
+  ['{"t":10}\0\0', 't', 10],
+  ['{"t":"10"}', 't', 10],
+  ['{"t":10,"h":NaN}', 't', 10],
+  ['{"t":nan}', 't', null],
+  ['{"t":""}', 't', null],
+  ['{"t":"0x10"}', 't', null],
+  ['1\x000', '', null],
+])('the payload %j has in the field %j the number %j', (payload, field, number) => {
+  expect(numberIn(Buffer.from(payload), field)).toBe(number);
 });
 
 test('a series has count, min, max, mean and last per step, from JSON fields and plain numbers', () => {
