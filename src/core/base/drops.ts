@@ -35,7 +35,7 @@ export const DROP_REASONS = {
   expired: { text: 'The Message Expiry Interval had passed', key: '' },
   purged: { text: 'An operator removed the message', key: '', intended: true },
   damaged: { text: 'The stored block with this message was damaged', key: '' },
-  'dead-letter': { text: 'The receiver refused the message for good; it is kept as a dead letter', key: '' },
+  'dead-letter': { text: 'The receiver refused the message or never answered, so it is a dead letter', key: '' },
   'session-ended': { text: 'The session ended with the message still queued', key: 'mqtt.max_session_expiry' },
   stopped: { text: 'The receiver was stopped with the message still queued', key: '' },
   // Delivery

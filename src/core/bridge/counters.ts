@@ -122,6 +122,8 @@ export type DropReason =
   | 'overflow'
   | 'conflated'
   | 'stopped'
+  | 'purged'
+  | 'dead-letter'
   | 'denied'
   | 'invalid-topic'
   | 'refused'

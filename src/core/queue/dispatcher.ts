@@ -158,7 +158,6 @@ export class Dispatcher implements QueueConsumer {
    */
   pass(message: Message, envelope: Envelope, packetId: number): Delivery {
     const entry = this.queue.pass(message, envelope, packetId);
-    entry.queuedAt = this.clock.steady();
     return this.deliveries.markSent(this.deliveries.of(entry), this.evidence.nextStep());
   }
 

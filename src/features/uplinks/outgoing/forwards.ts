@@ -75,7 +75,7 @@ const QUEUE_DROPS: Readonly<Record<QueueDrop, DropReason | null>> = {
   'store-full': 'store-full',
   'max-age': 'expired',
   expired: 'expired',
-  purged: 'stopped',
+  purged: 'purged',
   damaged: 'stopped',
   'dead-letter': null,
   'session-ended': 'stopped',

@@ -64,7 +64,8 @@ export const DROP_WORDS: Readonly<Record<string, string>> = {
   'The Message Expiry Interval had passed': '已超过消息过期间隔',
   'An operator removed the message': '消息被运维人员删除',
   'The stored block with this message was damaged': '存放此消息的数据块已损坏',
-  'The receiver refused the message for good; it is kept as a dead letter': '接收方永久拒绝此消息，已保存为死信',
+  'The receiver refused the message or never answered, so it is a dead letter':
+    '接收方拒绝此消息或始终未应答，因此成为死信',
   'The session ended with the message still queued': '会话结束时消息仍在队列中',
   'The receiver was stopped with the message still queued': '接收方停止时消息仍在队列中',
   'The receiver reads too slowly for QoS 0': '接收方读取过慢，QoS 0 消息被丢弃',

@@ -109,9 +109,9 @@ describe('counters', () => {
     ['damaged', 'stopped', true],
     ['session-ended', 'stopped', true],
     ['stopped', 'stopped', true],
-    ['purged', 'stopped', false],
+    ['purged', 'purged', false],
     ['conflated', 'conflated', false],
-    ['dead-letter', 'refused', false],
+    ['dead-letter', 'dead-letter', false],
   ] as const)("count the queue's drop %s as %s (warning: %s)", async (cause, reason, warns) => {
     const { queue, counts, warnings } = await scripted(pushBridge([rule('a'), rule('b')]));
     for (const count of [1, 2]) queue.user?.dropped(cause, count, newEnvelope(1, { tag: 1 }));

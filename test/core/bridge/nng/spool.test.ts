@@ -246,5 +246,5 @@ test('purged frames are counted for their rule, without a warning', async () => 
   const b = await start();
   b.broker.publish('a', 'x', 1);
   b.queues.find('nng:pub:p')?.purge();
-  expect([drops(), b.lines.filter(({ id }) => id === 'NNG-DROPPED')]).toEqual([{ stopped: 1 }, []]);
+  expect([drops(), b.lines.filter(({ id }) => id === 'NNG-DROPPED')]).toEqual([{ purged: 1 }, []]);
 });
