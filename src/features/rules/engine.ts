@@ -128,6 +128,7 @@ export class Rules extends RuleChecker {
     const rule = new RunningRule(compiled, this.parts);
     this.running.set(options.name, rule);
     if (options.enable) rule.start((context) => this.kindOf(options).create(context, earlier?.kind ?? null));
+    else rule.alarms = this.kinds.get(kindOfRule(options))?.keptAlarms?.(options.name);
     return [];
   }
 
@@ -153,13 +154,13 @@ export class Rules extends RuleChecker {
   /** null if there is no such rule. */
   silent(name: string): Iterable<SilentTopic> | null {
     const rule = this.running.get(name);
-    return rule === undefined ? null : (rule.kind?.silent?.() ?? []);
+    return rule === undefined ? null : (rule.alarms?.silent?.() ?? []);
   }
 
   /** null if there is no such rule. */
   alarms(name: string): Iterable<TopicAlarm> | null {
     const rule = this.running.get(name);
-    return rule === undefined ? null : (rule.kind?.alarms?.() ?? []);
+    return rule === undefined ? null : (rule.alarms?.alarms?.() ?? []);
   }
 
   /** A warning for each rule with raised alarms that none of these rules would continue. */

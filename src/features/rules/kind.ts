@@ -69,10 +69,15 @@ export interface RuleKind {
   save?(): void;
 }
 
+/** What can be asked of a rule even while it is switched off. */
+export type RuleAlarms = Pick<RuleKind, 'status' | 'silent' | 'alarms'>;
+
 /** Makes the rules of one kind, and keeps what outlasts them. Its lists have the rules of all kinds. */
 export interface KindManager {
   /** @param earlier the rule of the same name that it replaces, which has stopped */
   create(context: KindContext, earlier: RuleKind | null): RuleKind;
+  /** The alarms that a rule has raised before it was switched off. */
+  keptAlarms?(name: string): RuleAlarms;
   /** Dry-runs a rule; nothing is published or kept. */
   trial(rule: CompiledRule, sample: RuleSample, properties: Properties | null): RuleTrial;
   /** Warnings of what a change to these rules would do. */

@@ -6,6 +6,7 @@ import type { Compiler } from './compiler.ts';
 import { RuleForwarder } from './forwarder.ts';
 import type { RuleKindName } from './keys/schema.ts';
 import type { KindManager, KindParts } from './kind.ts';
+import { SilenceRows } from './silence-rows.ts';
 import { tryRule } from './trial.ts';
 
 interface LoadedKind {
@@ -26,8 +27,13 @@ export function basicKinds(parts: KindParts): Map<RuleKindName, KindManager> {
     tryRule(rule, sample, () => parts.clock.now(), properties);
   const alarms: KindManager['create'] = (context, earlier) =>
     new Alarms(context, parts, earlier instanceof Alarms ? earlier.silences : null);
+  const keptAlarms: KindManager['keptAlarms'] = (name) => {
+    const topics = [...new SilenceRows(parts.store.tables, name).read()];
+    const [watched, silent] = [topics.length, topics.filter((topic) => topic.silent)];
+    return { status: () => ({ watched, silent: silent.length }), silent: () => silent };
+  };
   return new Map<RuleKindName, KindManager>([
     ['messages', { trial, create: (context) => new RuleForwarder(context, parts) }],
-    ['alarms', { trial, create: alarms }],
+    ['alarms', { trial, create: alarms, keptAlarms }],
   ]);
 }

@@ -37,6 +37,8 @@ export interface ResultContent {
   readonly topic: string;
   readonly payload: Uint8Array;
   readonly properties: Properties | null;
+  /** It stands for a message that could not be read, and so counts as an error. */
+  readonly isDeadLetter?: true;
 }
 
 /** What all results of one message have in common. */
@@ -134,7 +136,8 @@ export class RuleOutput implements Flushable {
     if (input?.trail) this.note(input.trail, result.topic);
     if (this.publishes) this.defer(result, source, input);
     else if (this.offer(result, source, input ?? NO_CAUSE, delayMs, source.arrived ?? this.arrivalOf(input))) {
-      this.counts.passed.value++;
+      if (result.isDeadLetter) this.counts.count('error');
+      else this.counts.passed.value++;
       const { held, stored } = this.output;
       // The publisher waits for a queue's commit or for room in it, as it does without a rule.
       if (input !== null && stored) input.stored = true;

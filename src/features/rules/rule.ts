@@ -7,7 +7,7 @@ import type { Qos } from '../../core/mqtt/packet.ts';
 import { type Chain, LONGEST_CHAIN } from './chain.ts';
 import type { CompiledRule, RuleSource } from './compiler.ts';
 import { type CountParts, RuleCounts } from './counts.ts';
-import type { KindContext, RuleKind } from './kind.ts';
+import type { KindContext, RuleAlarms, RuleKind } from './kind.ts';
 import { NOBODY, type OutputParts, RuleOutput } from './output.ts';
 import { Changes } from './pace.ts';
 import type { Provenance } from './repeats.ts';
@@ -36,6 +36,8 @@ export class RunningRule {
   readonly options: RuleOptions;
   /** null until the rule has started. */
   kind: RuleKind | null = null;
+  /** Those of `kind`, or those that the rule has kept while it is switched off. */
+  alarms: RuleAlarms | undefined;
   private readonly rule: CompiledRule;
   private readonly parts: RuleParts;
   private readonly context: KindContext;
@@ -57,6 +59,7 @@ export class RunningRule {
     const { parts, rule, options } = this;
     const kind = makeKind(this.context);
     this.kind = kind;
+    this.alarms = kind;
     kind.start();
     if (kind.needsProvenance) parts.provenances.watchers++;
     const clientId = `rule-in:${options.name}`;
@@ -93,7 +96,7 @@ export class RunningRule {
 
   status(): RuleStatus {
     const { name, enable, from, to } = this.options;
-    return { name, enabled: enable, from, to, ...this.context.counts.status(), ...this.kind?.status() };
+    return { name, enabled: enable, from, to, ...this.context.counts.status(), ...this.alarms?.status() };
   }
 
   /** Counts it as a sign of life. Returns the results that it would have published, and changes nothing else. */

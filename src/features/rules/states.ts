@@ -109,6 +109,10 @@ export class RuleStates<State extends RuleState> {
     return state;
   }
 
+  protected stateOf(name: string): State | undefined {
+    return this.states.get(name);
+  }
+
   passOn(rules: readonly RuleOptions[]): void {
     this.restore();
     const own = rules.filter((rule) => kindOfRule(rule) === this.kind);

@@ -68,9 +68,10 @@ async function status(work: Work): Promise<void> {
     ...nng
       .filter((bridge) => isUp(bridge) && bridge.last_error)
       .map(({ type, name, last_error }) => ['warning', `bridges.nng.${type}.${name}: ${last_error}`] as const),
-    ...(node.dead_letters ?? []).map(
-      ({ queue, count, command }) => ['dead letters', `${count} in ${queue}; to send them again: ${command}`] as const,
-    ),
+    ...(node.dead_letters ?? []).map(({ queue, count, command }) => {
+      const which = queue.startsWith('table:') ? 'the rows that the database has refused' : 'them';
+      return ['dead letters', `${count} in ${queue}; to send ${which} again: ${command}`] as const;
+    }),
     ...(node.access_warnings ?? []).map(({ key, message }) => ['access', `${key}: ${message}`] as const),
     ...confirmFacts(node.confirm_in_ms, node.trial?.id),
     ...(node.reverted === undefined ? [] : [['taken back', node.reverted.reason] as const]),
