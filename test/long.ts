@@ -69,7 +69,7 @@ export const LONG: readonly string[] = [
   'test/docs/tours.test.ts',
   'test/e2e/{batches,controller,proxy-topics,tls-scanner}.test.ts',
   'test/e2e/console{,-admin,-changes,-nginx,-operator,-past,-payloads,-rules,-sites,-sparkplug,-stalls}.test.ts',
-  'test/e2e/console-{counts,one-way,setup,shapes}.test.ts',
+  'test/e2e/console-{counts,one-way,results,setup,shapes}.test.ts',
   'test/e2e/move-in{,-bridge}.test.ts',
   'test/e2e/{rehearsal,standby}.test.ts',
   'test/faults/*.test.ts',

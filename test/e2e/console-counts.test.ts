@@ -43,6 +43,7 @@ describe.skipIf(missing !== null)(`what the console counts${SKIPPED}`, { timeout
     await picture(overview, 'alarms-overview');
 
     await press(page, 'Forget door/back');
+    await save(page, 'End the alarm');
     await expect.poll(() => rowsOf(page, 'Alarms of door'), PATIENT).toHaveLength(1);
     await expect.poll(() => listener.messages.at(-1), PATIENT).toMatch(/door\/back.*"active":false/);
     await press(page, 'Remove rule door');

@@ -99,7 +99,9 @@ describe('payloads', () => {
   test('hex takes white space and refuses everything else', () => {
     expect(fromHex('00 ff\n53')).toEqual(new Uint8Array([0, 255, 0x53]));
     expect(fromHex('')).toEqual(new Uint8Array(0));
-    expect([fromHex('0'), fromHex('zz'), fromHex('0x11')]).toEqual([null, null, null]);
+    for (const text of ['0x01ff', '0X01 0xFF', '01:ff', '0x01, 0xff'])
+      expect(fromHex(text)).toEqual(new Uint8Array([1, 255]));
+    expect(['0', 'zz', '0x1 0x2', '1:2', '10x1'].map(fromHex)).toEqual([null, null, null, null, null]);
   });
 
   test('a hex dump shows offset, bytes and characters, and says what it leaves out', () => {

@@ -7,7 +7,7 @@ import { count, date } from '../../../tools/console/lib/format.ts';
 import { useLoaded, useReply } from '../../../tools/console/lib/live.ts';
 import { hrefOf } from '../../../tools/console/lib/route.ts';
 import { t } from '../../../tools/console/lib/words.ts';
-import { Badge, Failed, IconButton, TextField } from '../../../tools/console/ui/parts.tsx';
+import { Badge, Confirm, Failed, IconButton, TextField } from '../../../tools/console/ui/parts.tsx';
 import { Table, type TableColumn } from '../../../tools/console/ui/table.tsx';
 import { attempt } from '../../../tools/console/ui/toast.tsx';
 import type { AlarmJson, SilentTopicJson } from '../routes.ts';
@@ -21,24 +21,34 @@ interface RuleTopicsProps {
   readonly name: string;
   /** How many topics the list has. */
   readonly total: number;
+  /** A rule that is switched off keeps its topics, but cannot report their end. */
+  readonly isOn: boolean;
   readonly onChanged: () => void;
 }
 
 interface ListProps<Row> extends RuleTopicsProps {
   readonly list: 'silent' | 'alarms';
   readonly columns: readonly TableColumn<Row>[];
-  readonly words: { readonly table: string; readonly search: string; forgotten(topic: string): string };
+  readonly words: {
+    readonly table: string;
+    readonly search: string;
+    forgotten(topic: string): string;
+    /** What the user has to confirm first; absent if forgetting sends no report. */
+    readonly warning?: string;
+  };
 }
 
 function TopicList<Row extends { readonly topic: string }>({
   name,
   total,
+  isOn,
   onChanged,
   list,
   columns,
   words,
 }: ListProps<Row>) {
   const [search, setSearch] = useState('');
+  const [ending, setEnding] = useState<string | null>(null);
   const asked = useSettled({ name, search, limit: SHOWN });
   const { value, error, reload } = useLoaded(
     () => call(`GET /rules/{name}/${list}`, asked),
@@ -50,10 +60,11 @@ function TopicList<Row extends { readonly topic: string }>({
     reload();
     onChanged();
   };
+  const ask = words.warning === undefined ? forget : setEnding;
   const forgetting: TableColumn<Row> = {
     title: t('Forget'),
     cell: ({ topic }) => (
-      <IconButton icon="trash" label={t('Forget {topic}', { topic })} onClick={() => void forget(topic)} />
+      <IconButton icon="trash" label={t('Forget {topic}', { topic })} onClick={() => void ask(topic)} />
     ),
   };
   const more = (value?.meta.count ?? 0) - SHOWN;
@@ -64,10 +75,21 @@ function TopicList<Row extends { readonly topic: string }>({
       <Table
         label={words.table}
         rows={value?.data as readonly Row[] | undefined}
-        columns={can('operator') ? [...columns, forgetting] : columns}
+        columns={isOn && can('operator') ? [...columns, forgetting] : columns}
         keyOf={({ topic }) => topic}
       />
       {more > 0 && <p class="note">{t('and {n} more', { n: count(more) })}</p>}
+      {!isOn && <p class="note">{t('These alarms stay raised while the rule is off. Switch it on to end them.')}</p>}
+      {ending !== null && (
+        <Confirm
+          title={t('End the alarm of {topic}?', { topic: ending })}
+          action={t('End the alarm')}
+          onYes={() => forget(ending)}
+          onClose={() => setEnding(null)}
+        >
+          <p>{words.warning}</p>
+        </Confirm>
+      )}
     </>
   );
 }
@@ -104,6 +126,7 @@ export function Alarms(props: RuleTopicsProps) {
     table: t('Alarms of {n}', { n: props.name }),
     search: t('Search alarms'),
     forgotten: (topic: string) => t('The alarm of {topic} has ended.', { topic }),
+    warning: t('If the alarm is raised, the rule sends an all-clear, although the condition may still be true.'),
   };
   return <TopicList {...props} list="alarms" columns={columns} words={words} />;
 }

@@ -123,7 +123,7 @@ function tableField(rule: FormBlock, tables: readonly string[]): KeyField<'to_ta
   const chosen = effective(rule, 'to_table');
   const names = [...new Set(['', ...tables, chosen])];
   const words = Object.fromEntries(names.map((name) => [name, name || t('none')]));
-  return { key: 'to_table', label: t('To: table'), words, hidden: names.length === 1 };
+  return { key: 'to_table', label: t('To: table'), words, hint: t('Tables are declared in the configuration file.') };
 }
 
 /** The keys that only some kinds use. One that is filled in stays visible, so that it can be cleared. */

@@ -78,12 +78,12 @@ function Counters({ rule }: { readonly rule: RuleRow }) {
       )}
       {rule.groups !== undefined && (
         <span>
-          <b>{count(rule.groups)}</b> {t('groups of values')}
+          <b>{count(rule.groups)}</b> {rule.groups === 1 ? t('group of values') : t('groups of values')}
         </span>
       )}
       {rule.active !== undefined && (
         <span class={rule.active === 0 ? '' : 'warn-text'}>
-          <b>{count(rule.active)}</b> {t('active alarms')}
+          <b>{count(rule.active)}</b> {rule.active === 1 ? t('active alarm') : t('active alarms')}
         </span>
       )}
       {Boolean(rule.waiting) && (
@@ -169,7 +169,7 @@ function RuleCard({
         can('admin') &&
         !isForeign(rule) && (
           <>
-            <Switch label={t('Rule {n} on', { n: name })} value={enable} onValue={flip} />
+            <Switch label={t('Rule {n} on', { n: name })} value={enable} onValue={flip} disabled={schema === null} />
             <IconButton icon="edit" label={t('Change rule {n}', { n: name })} onClick={onEdit} />
             <IconButton icon="trash" label={t('Remove rule {n}', { n: name })} onClick={onRemove} />
           </>
@@ -178,8 +178,10 @@ function RuleCard({
     >
       <Saying rule={rule} />
       <Counters rule={rule} />
-      {Boolean(rule.silent) && <SilentTopics name={name} total={rule.silent ?? 0} onChanged={onChanged} />}
-      {alarms > 0 && <Alarms name={name} total={alarms} onChanged={onChanged} />}
+      {Boolean(rule.silent) && (
+        <SilentTopics name={name} total={rule.silent ?? 0} isOn={enable} onChanged={onChanged} />
+      )}
+      {alarms > 0 && <Alarms name={name} total={alarms} isOn={enable} onChanged={onChanged} />}
       {error !== null && (
         <p class="failed">
           {t('Last error')} ({date(Date.parse(error.at))}, <code>{error.topic}</code>): {answerText(error.text)}

@@ -91,6 +91,22 @@ export const BRIDGE_WORDS: Readonly<Record<string, string>> = {
   'None: the sample has the last values.': '无：样本包含各个最新值。',
   '1m, or shifts: 06:00, 14:00, 22:00': '1m，或班次：06:00, 14:00, 22:00',
   'groups of values': '组值',
+  'active alarm': '个活动告警',
+  'group of values': '组值',
+  'Tables are declared in the configuration file.': '表在配置文件中声明。',
+  'These alarms stay raised while the rule is off. Switch it on to end them.':
+    '规则停用期间，这些告警保持触发状态。启用规则后才能结束它们。',
+  'End the alarm of {topic}?': '结束 {topic} 的告警？',
+  'End the alarm': '结束告警',
+  'If the alarm is raised, the rule sends an all-clear, although the condition may still be true.':
+    '如果告警已触发，规则会发送解除消息，即使条件可能仍然成立。',
+  'publishers wait': '发布者等待',
+  'default: keep until read': '默认：保留到被读取',
+  '0: do not keep': '0：不保留',
+  'By default, the store keeps each message of QoS 1 or 2 until the process has read it.':
+    '默认情况下，存储会保留每条 QoS 1 或 2 的消息，直到进程读取它。',
+  'With 1 or 2 and no spool, publishers wait while the process is away or busy.':
+    '选择 1 或 2 且没有暂存区时，进程离线或繁忙期间发布者会等待。',
   'active alarms': '个活动告警',
   'once the condition has lasted {n}': '条件持续 {n} 后',
   'at intervals of {n}': '每隔 {n}',

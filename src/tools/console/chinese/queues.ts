@@ -43,5 +43,8 @@ export const QUEUE_WORDS: Readonly<Record<string, string>> = {
   'Its receiver is not configured. The messages are kept until you hand them over or delete them.':
     '配置中没有它的接收方。消息会一直保留，直到被移交或删除。',
   'dead letters': '死信',
+  'A retry helps only a row that the database has refused. Export or purge what a rule could not read.':
+    '重试只对被数据库拒绝的行有效。规则无法读取的消息请导出或清除。',
+  'has {n}.': '有 {n} 条。',
   'has {n}. To retry, open its page or run': '有 {n} 条。请在其页面上重试，或运行',
 };

@@ -109,6 +109,7 @@ async function followLoginLink(): Promise<void> {
 export async function login(body: InputOf<'POST /login'>['body']): Promise<void> {
   const { data } = await call('POST /login', { body: { ...body, page: new URL('.', location.href).href } });
   left.set(false);
+  lacksUser.set(false);
   me.set({ ...data, via: 'session' });
 }
 

@@ -28,10 +28,12 @@ export function asText(bytes: Uint8Array): string | null {
   }
 }
 
-/** Parses hex, ignoring whitespace; null if invalid. */
+/** Parses hex such as `01 ff`, `01:ff` or `0x01, 0xff`; null if invalid. */
 export function fromHex(text: string): Uint8Array | null {
-  const digits = text.replace(/\s+/g, '');
-  if (digits.length % 2 !== 0 || !/^[0-9a-f]*$/i.test(digits)) return null;
+  const groups = text.split(/[:,]|\b0x/i).map((group) => group.replace(/\s+/g, ''));
+  const digits = groups.join('');
+  // Otherwise 0x1 0x2 would be the one byte 0x12.
+  if (groups.some((group) => group.length % 2 !== 0) || !/^[0-9a-f]*$/i.test(digits)) return null;
   const bytes = new Uint8Array(digits.length / 2);
   for (let i = 0; i < bytes.length; i++) bytes[i] = Number.parseInt(digits.slice(i * 2, i * 2 + 2), 16);
   return bytes;

@@ -1,13 +1,16 @@
 // Login by user and password, or by token if the gateway accepts tokens.
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { ApiError } from '../../admin/client.ts';
-import { FIRST_USER, lacksUser, login, textOf } from '../lib/api.ts';
+import { FIRST_USER, lacksUser, login, textOf, whoAmI } from '../lib/api.ts';
 import { useAction, useForm } from '../lib/form.ts';
 import { useStore } from '../lib/store.ts';
 import { t } from '../lib/words.ts';
 import { Mark } from '../ui/icons.tsx';
 import { ActionForm, Alert, Button, TextField } from '../ui/parts.tsx';
 import { Switches } from '../ui/switches.tsx';
+
+/** How often the page asks whether the first user has been made. */
+const LOOK_MS = 2000;
 
 function reasonOf(error: unknown): string {
   if (!(error instanceof ApiError)) return String(error);
@@ -33,6 +36,11 @@ export function LoginAgain() {
 export function LoginPage({ again = false }: { readonly again?: boolean }) {
   const { values, field } = useForm({ username: '', password: '' });
   const isEmpty = useStore(lacksUser);
+  useEffect(() => {
+    if (!isEmpty) return;
+    const timer = setInterval(() => whoAmI().catch(() => {}), LOOK_MS);
+    return () => clearInterval(timer);
+  }, [isEmpty]);
   const [token, setToken] = useState<string | null>(null);
   const { busy, error, run } = useAction(() => login(token === null ? values : { token: token.trim() }));
   return (

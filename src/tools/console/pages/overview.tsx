@@ -18,6 +18,7 @@ import { BYTE_STEPS, Chart, type ChartLine } from '../ui/chart.tsx';
 import { Degraded } from '../ui/degraded.tsx';
 import { Histogram } from '../ui/histogram.tsx';
 import { Badge, Choice, Empty, Failed, Gap, Panel } from '../ui/parts.tsx';
+import { rowRetryAdvice } from './queues.tsx';
 import { Certificates } from './security/certificates.tsx';
 
 interface TileProps {
@@ -269,7 +270,13 @@ function DeadLetters({ queues }: { readonly queues: NonNullable<NodeJson['dead_l
           <Badge state="warn" text={t('dead letters')} />
           <span>
             <a href={hrefOf('queues', queue)}>{queue}</a>{' '}
-            {t('has {n}. To retry, open its page or run', { n: count(n) })} <code>{command}</code>
+            {queue.startsWith('table:') ? (
+              `${t('has {n}.', { n: count(n) })} ${rowRetryAdvice()}`
+            ) : (
+              <>
+                {t('has {n}. To retry, open its page or run', { n: count(n) })} <code>{command}</code>
+              </>
+            )}
           </span>
         </li>
       ))}

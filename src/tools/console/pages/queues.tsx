@@ -152,6 +152,11 @@ function PurgeDialog({ queue, contents, onChanged, onClose }: ContentsProps & { 
   );
 }
 
+/** For the dead letters of a table. */
+export function rowRetryAdvice(): string {
+  return t('A retry helps only a row that the database has refused. Export or purge what a rule could not read.');
+}
+
 function Messages({ queue, contents, onChanged }: ContentsProps) {
   const { name } = queue;
   const dead = contents === 'dead-letters';
@@ -181,6 +186,7 @@ function Messages({ queue, contents, onChanged }: ContentsProps) {
   return (
     <Panel title={t('First messages')} tools={tools} flush>
       <Failed error={error} />
+      {dead && total > 0 && name.startsWith('table:') && <Empty>{rowRetryAdvice()}</Empty>}
       <Table label={t('First messages')} tall rows={value?.data} columns={messageColumns(dead)} empty={empty} />
       {purging && <PurgeDialog {...{ queue, contents, onChanged }} onClose={() => setPurging(false)} />}
     </Panel>

@@ -141,7 +141,8 @@ type LegendProps = Required<Pick<ChartProps, 'times' | 'lines' | 'format' | 'mar
 
 /** @param at the index of the point to show; null for the newest */
 function Legend({ times, lines, format, marks, spans, note, at }: LegendProps) {
-  const shownOf = (line: ChartLine): string => wordOf(line, at, spans, format);
+  const shownOf = (line: ChartLine): string =>
+    spans && at !== null && hasEnded(line, times, at) ? '–' : wordOf(line, at, spans, format);
   const near = at === null ? [] : nearTo(times, at, marks);
   return (
     <span class="legend">
@@ -235,12 +236,23 @@ function wordOf({ values, texts }: ChartLine, point: number | null, spans: boole
   return value === null ? '–' : (texts?.[at] ?? format(value));
 }
 
+/** Whether the point lies clearly behind the last value of the line. */
+function hasEnded({ values }: ChartLine, times: number[], at: number): boolean {
+  const last = values.findLastIndex((value) => value !== null);
+  return last < 0 || times[at] - times[last] > reachOf(times);
+}
+
 const NO_MARKS: readonly Mark[] = [];
-/** Marks within this fraction of the width from a point are shown with it. */
+/** Marks and last values within this fraction of the width from a point are shown with it. */
 const NEAR = 0.01;
 
+/** In seconds. */
+function reachOf(times: number[]): number {
+  return Math.max(1, ((times.at(-1) ?? 0) - times[0]) * NEAR);
+}
+
 function nearTo(times: number[], at: number, marks: readonly Mark[]): readonly Mark[] {
-  const reach = Math.max(1, ((times.at(-1) ?? 0) - times[0]) * NEAR);
+  const reach = reachOf(times);
   return marks.filter(({ time }) => Math.abs(time - times[at]) <= reach).slice(0, 3);
 }
 

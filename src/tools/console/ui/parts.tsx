@@ -3,6 +3,7 @@
 import type { ButtonHTMLAttributes, ComponentChildren, FormHTMLAttributes } from 'preact';
 import { useEffect, useId, useRef } from 'preact/hooks';
 import { textOf } from '../lib/api.ts';
+import { rememberFocus } from '../lib/focus.ts';
 import { useAction } from '../lib/form.ts';
 import { count, fieldsText } from '../lib/format.ts';
 import type { StreamState } from '../lib/live.ts';
@@ -61,6 +62,13 @@ export function Badge({ state, text }: { readonly state: string; readonly text?:
   return <span class={`badge ${TONES[state] ?? 'calm'}`}>{text ?? t(state)}</span>;
 }
 
+type ClickHandler = ButtonHTMLAttributes<HTMLButtonElement>['onClick'];
+
+/** Ignores the second click of a double click, which would act twice, or on what has moved under the pointer. */
+function once(onClick: ClickHandler): ClickHandler {
+  return (event) => (event.detail > 1 ? event.preventDefault() : onClick?.(event));
+}
+
 export function Button({
   icon,
   kind = '',
@@ -68,9 +76,8 @@ export function Button({
   onClick,
   ...rest
 }: Children & { readonly icon?: string; readonly kind?: string } & ButtonHTMLAttributes<HTMLButtonElement>) {
-  // A button of a special kind starts something, which a double click must not start twice.
-  const click: typeof onClick = (event) =>
-    kind !== '' && event.detail > 1 ? event.preventDefault() : onClick?.(event);
+  // Only a button of a special kind starts something.
+  const click = kind === '' ? onClick : once(onClick);
   return (
     <button type="button" class={`button ${kind}`} onClick={click} {...rest}>
       {icon !== undefined && <Icon name={icon} />}
@@ -83,10 +90,11 @@ export function Button({
 export function IconButton({
   icon,
   label,
+  onClick,
   ...rest
 }: { readonly icon: string; readonly label: string } & ButtonHTMLAttributes<HTMLButtonElement>) {
   return (
-    <button type="button" class="icon-button" aria-label={label} title={label} {...rest}>
+    <button type="button" class="icon-button" aria-label={label} title={label} onClick={once(onClick)} {...rest}>
       <Icon name={icon} />
     </button>
   );
@@ -357,7 +365,7 @@ export function Facts({ rows }: { readonly rows: readonly (readonly [string, Com
   );
 }
 
-/** A modal dialog. The browser traps the focus and closes it on Escape. */
+/** A modal dialog. The browser traps the focus and closes it on Escape. The focus then returns to where it was. */
 export function Dialog({
   title,
   onClose,
@@ -374,7 +382,9 @@ export function Dialog({
   const id = useId();
   useEffect(() => {
     const dialog = element.current;
+    const restoreFocus = rememberFocus();
     if (dialog !== null && !dialog.open) dialog.showModal();
+    return restoreFocus;
   }, []);
   return (
     <dialog ref={element} role={role} class={wide ? 'wide' : ''} aria-labelledby={id} onClose={onClose}>

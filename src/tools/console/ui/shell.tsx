@@ -6,6 +6,7 @@ import { placed } from '../../../core/base/placed.ts';
 import type { MeJson } from '../../admin/api/session.ts';
 import { FIRST_USER, left, logout, me, reachable, textOf } from '../lib/api.ts';
 import type { PageRow } from '../lib/feature-console.ts';
+import { catchFocus } from '../lib/focus.ts';
 import { duration } from '../lib/format.ts';
 import { heardAt, Live, link, useLoaded } from '../lib/live.ts';
 import { useNodeWatch } from '../lib/node.ts';
@@ -135,6 +136,7 @@ function Console({ user, active }: { readonly user: MeJson; readonly active: boo
     main.current?.scrollTo(0, 0);
     document.querySelector('.side [aria-current]')?.scrollIntoView({ block: 'nearest', inline: 'center' });
   }, [current.title, pages.length]);
+  useEffect(() => (main.current === null ? undefined : catchFocus(main.current)), []);
   const Page = current.page;
   const stale = useStale();
   return (

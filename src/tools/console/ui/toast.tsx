@@ -1,5 +1,8 @@
-// Toast notifications for successes and failures. Announced with aria-live="polite"; failures stay until closed.
+// Toast notifications for successes and failures. Announced with aria-live="polite"; a failure stays until it is
+// closed or its page is left.
+import { useEffect } from 'preact/hooks';
 import { textOf } from '../lib/api.ts';
+import { place } from '../lib/route.ts';
 import { createStore, useStore } from '../lib/store.ts';
 import { t } from '../lib/words.ts';
 import { IconButton } from './parts.tsx';
@@ -37,6 +40,8 @@ export async function attempt(work: () => Promise<unknown>, done: string): Promi
 
 export function Notices() {
   const shown = useStore(notices);
+  const { page } = useStore(place);
+  useEffect(() => notices.set(notices.get().filter(({ bad }) => !bad)), [page]);
   return (
     <div class="notices" role="status" aria-live="polite">
       {shown.map(({ id, text, bad }) => (

@@ -17,9 +17,26 @@ import {
 } from '../../ui/block.tsx';
 import { type Direction, RuleTester } from './rule-tester.tsx';
 
+function qosField(type: Direction, bridge: NngDirection): KeyField<'qos'> {
+  const field = { key: 'qos', label: 'QoS', words: QOS_WORDS } as const;
+  if (type === 'sub') return field;
+  if (bridge !== 'push' && bridge !== 'pair') return { ...field, unset: t('unchanged with a spool, else 0') };
+  const waits = t('publishers wait');
+  return {
+    ...field,
+    unset: t('default: keep until read'),
+    words: { 0: t('0: do not keep'), 1: `1: ${waits}`, 2: `2: ${waits}` },
+    hint: [
+      t('By default, the store keeps each message of QoS 1 or 2 until the process has read it.'),
+      t('With 1 or 2 and no spool, publishers wait while the process is away or busy.'),
+    ].join(' '),
+  };
+}
+
 /** The topics go from source to destination. */
 function ruleFields(
   type: Direction,
+  bridge: NngDirection,
   rule: FormBlock,
 ): KeyField<KeysOf<typeof schema.FORWARD | typeof schema.SUBSCRIPTION>>[] {
   const out = type === 'pub';
@@ -50,7 +67,7 @@ function ruleFields(
     { key: 'metadata', label: t('with time and properties'), hidden: effective(rule, 'payload') !== 'json' },
     traceField(),
     fallbackField(rule, 'local_topic'),
-    { key: 'qos', label: 'QoS', words: QOS_WORDS, unset: out ? t('unchanged with a spool, else 0') : undefined },
+    qosField(type, bridge),
     { key: 'retain', label: out ? t('Retained messages') : 'RETAIN' },
     { key: 'match', label: t('Match'), hidden },
   ];
@@ -59,7 +76,7 @@ function ruleFields(
 /** What a worker receives, under a rule of `work` or `requests`. */
 function reqFrameFields(rule: FormBlock): KeyField<KeysOf<typeof schema.WORK> & KeysOf<typeof schema.REQUEST>>[] {
   const keys = ['frame', 'remote_topic', 'nng_delimiter', 'tag', 'payload', 'metadata'] as const;
-  const all = ruleFields('pub', rule);
+  const all = ruleFields('pub', 'req', rule);
   return keys.flatMap((key) => all.filter((field) => field.key === key).map((field) => ({ ...field, key })));
 }
 
@@ -133,7 +150,7 @@ function ruleList(type: Direction, bridge: NngDirection): RuleListLook {
     direction: out ? 'MQTT → NNG' : 'NNG → MQTT',
     starter: { nng_delimiter: DELIMITER },
     follow: followFrame,
-    fields: (rule) => ruleFields(type, rule),
+    fields: (rule) => ruleFields(type, bridge, rule),
     tester: (rule) => <RuleTester type={type} bridge={bridge} rule={withoutIdleDelimiter(rule)} />,
   };
 }

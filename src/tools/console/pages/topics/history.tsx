@@ -5,7 +5,7 @@ import { Messages, Series } from '../../../../features/recording/console/page.ts
 import type { RecordedMessageJson } from '../../../../features/recording/routes/recordings.ts';
 import { call } from '../../lib/api.ts';
 import { literalOptions } from '../../lib/form.ts';
-import { leavesOf } from '../../lib/json-leaves.ts';
+import { type Leaf, leavesOf } from '../../lib/json-leaves.ts';
 import { useLoaded } from '../../lib/live.ts';
 import { t } from '../../lib/words.ts';
 import { Choice, SelectField } from '../../ui/parts.tsx';
@@ -21,10 +21,11 @@ async function newestOf(topic: string): Promise<RecordedMessageJson | null> {
   return (await call('GET /recording/messages', { topic, from: String(newest), limit: 1 })).data[0] ?? null;
 }
 
-/** Paths of the numbers in a payload. */
+/** Paths of the numbers in a payload, also of those in quotes. A program in C may close the payload with a NUL. */
 function numbersIn(payload: string | undefined): string[] {
-  const leaves = payload === undefined ? null : leavesOf(payload);
-  return (leaves ?? []).filter(({ value }) => typeof value === 'number').map(({ path }) => path);
+  const leaves = payload === undefined ? null : leavesOf(payload.split('\0', 1)[0]);
+  const isNumber = ({ value }: Leaf): boolean => Number.parseFloat(String(value)) === Number(value);
+  return (leaves ?? []).filter(isNumber).map(({ path }) => path);
 }
 
 export function TopicHistory({ topic }: { readonly topic: string }) {
