@@ -33,6 +33,22 @@ describe.skipIf(noPostgres() !== null)('a table (needs postgresql)', () => {
     expect([relay.lost, await bench.reasons('parts'), bench.logged('TAB-REPEATS', 'parts')]).toEqual([1, [], []]);
   });
 
+  it('takes rows whose trigger satisfies a deferred key, also beside a row that is refused', async () => {
+    const { bench, db } = rig;
+    await db.sql(`CREATE TABLE known (n int PRIMARY KEY);
+      CREATE TABLE joining (n int CHECK (n % 10 <> 0) REFERENCES known DEFERRABLE INITIALLY DEFERRED);
+      CREATE FUNCTION register() RETURNS trigger LANGUAGE plpgsql
+        AS 'BEGIN INSERT INTO known VALUES (NEW.n); RETURN NULL; END';
+      CREATE TRIGGER register AFTER INSERT ON joining FOR EACH ROW EXECUTE FUNCTION register()`);
+    await rig.use('joining');
+    for (const first of [0, 10]) {
+      await bench.send('joining', readings(first, first + 10));
+      await bench.drained('joining');
+    }
+    const rows = await db.sql('SELECT n FROM joining ORDER BY n');
+    expect(rows.flat().map(Number)).toEqual(numbers(0, 20).filter((n) => n % 10 !== 0));
+  });
+
   it('is found if it was named without quotes, and fails doctor without the right to its sequence', async () => {
     const { bench, db } = rig;
     await db.sql('CREATE TABLE Mixed (idx serial, n int)');
