@@ -268,6 +268,14 @@ describe('for', () => {
     },
   );
 
+  it('gives no all-clear for "nan" in a condition with two limits', async () => {
+    const { send, next } = await line(WARM.replace('> 80', '> 80 || double(payload.t) < -20'));
+    await send('line/a', '{"t":95}');
+    expect(await next(70)).toEqual(['out/a {"v":true}']);
+    await send('line/a', '{"t":"nan"}');
+    expect(await next(1)).toEqual([]);
+  });
+
   it.each([
     ['the next true reading raises the alarm', 40, '{"t":95}', 1],
     ['a normal reading raises none', 40, '{"t":20}', 0],

@@ -54,6 +54,7 @@ test.each([
   ["unpack(fromByteList([0, 248.0, 255u]), 1, 'u16be')", '63743'],
   ['[7 / 2, 7 / 2.0]', '[3,3.5]'],
   ["unpack(fromHex('0A 0b'), 0, 'u16le')", '2826'],
+  ["unpack(fromHex('\ufeff0A\u00a00b'), 0, 'u16le')", '2826'],
 ])('%s is %s', (value, result) => {
   expect(resultsOf({ payload: 'bytes', value }, FRAME)[0].split(' ')[0]).toBe(result);
 });

@@ -116,3 +116,7 @@ it.each([
 it.each(['payload > 9 ? 5.5 : "six"', 'payload > 9 ? null : (payload > 5 ? 1 : "one")'])('%s is refused', (value) => {
   expect(() => ruleOf({ value })).toThrow(/branches/);
 });
+
+it.each(['Mon, 04 Jan 27 10:00:00 GMT', '04Jan2027 10:00:00 GMT'])('timestamp() reads %s', (text) => {
+  expect(ruleOf({ value: 'millis(timestamp(payload))' }).run(text)).toBe(`${Date.UTC(2027, 0, 4, 10)}`);
+});

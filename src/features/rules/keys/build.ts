@@ -93,7 +93,7 @@ export function buildRule(name: string, block: ValueOf<typeof RULE>, sink: Sink)
   else if (rule.to === '' && targetsOf(rule).length === 0) sink.refuse(block, 'to', PHRASES.needsTarget);
   checkKind(rule, block, sink);
   checkWords(rule, block, sink);
-  checkDecoding(rule, block, sink);
+  if (rule.enable) checkDecoding(rule, block, sink);
   if (rule.windowMs > 0) checkWindow(rule, block, sink);
   else if (rule.everyMs > 0) checkEvery(rule, block, sink);
   else if (rule.forMs > 0) checkFor(rule, block, sink);
