@@ -1,6 +1,7 @@
 // The WebSocket listener, with and without TLS. Built by gateway/transports.ts for MQTT and SP (ws:// and wss:// URLs).
 // Sockets come from acceptor.ts; an unbound HTTP server parses the request, and connection.ts handles the frames. A bad
 // request is answered, counted and closed. Source: RFC 6455 sections 4.2 and 5, MQTT 5.0 section 6.
+
 import type { Server as HttpServer, IncomingMessage } from 'node:http';
 import { isIP, type Socket } from 'node:net';
 import { hostname } from 'node:os';
@@ -8,6 +9,7 @@ import { systemClock } from '../../base/clock.ts';
 import { isForwarded } from '../../base/net/forwarded.ts';
 import { abortPipeline } from '../../base/net/http-abort.ts';
 import { isLoopback } from '../../base/net/networks.ts';
+import { maskUrl } from '../../base/net/url.ts';
 import { Acceptor } from '../acceptor.ts';
 import type { Handshake } from '../handshake.ts';
 import { LINGER_MS, StreamConnection } from '../stream.ts';
@@ -159,7 +161,7 @@ class WsListener implements Listener {
 
   private pathHint(): string {
     const { path, paths } = this.options;
-    return `the path in the peer's URL must be ${(paths ?? [path]).join(' or ')}`;
+    return `the path in the peer's URL must be ${(paths ?? [path]).map(maskUrl).join(' or ')}`;
   }
 
   private isOrigin(request: IncomingMessage): boolean {

@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { copyFileSync, readFileSync } from 'node:fs';
 import { type AddressInfo, connect, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
-import { afterAll, afterEach, describe, expect, it } from 'vitest';
+import { afterAll, afterEach, describe, expect, it, vi } from 'vitest';
 import { WebSocketServer } from 'ws';
 import { dial } from '../../../../src/core/transport/dial.ts';
 import type { Listener } from '../../../../src/core/transport/transport.ts';
@@ -217,6 +217,13 @@ describe('listenWs', () => {
     await made.closed();
     expect(door.rejected).toEqual([]);
     expect(door.count).toBe(0);
+  });
+
+  it('names its path without the values of a query', async () => {
+    const reject = vi.fn();
+    const made = await client(await listen(new Door(), { path: '/x?token=secret', reject }), request());
+    await made.closed();
+    expect(JSON.stringify(reject.mock.calls)).toContain('/x?token=***');
   });
 
   it('closes MQTT without WebSocket', async () => {
