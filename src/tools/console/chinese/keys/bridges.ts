@@ -49,8 +49,8 @@ export const BRIDGE_KEYS: Readonly<Record<string, string>> = {
     'JSON 的成员 qos、retain、time 和 properties 是否生效；帧不含主题时，成员 topic 也生效。',
   'Separator between topic and payload, any UTF-8 text; empty = "/". Write a NUL as \\u0000.':
     '主题与消息内容之间的分隔符，任意 UTF-8 文本；空 = "/"。NUL 写作 \\u0000。',
-  'Highest QoS used by the rule. Above 0, the publisher is acknowledged only once the frame is queued for every peer. Absent = as published if the bridge has a spool. Without one, no publisher waits for a peer, and a push or pair stores the messages of QoS 1 and 2 that have to wait.':
-    '规则使用的最高 QoS。大于 0 时，帧进入每个对端的队列后才确认发布者。未设置 = 桥接有暂存区时与发布时相同。没有暂存区时，发布者不等待对端，push 或 pair 会存储必须等待的 QoS 1 和 2 消息。',
+  'Highest QoS used by the rule. Above 0, the publisher is acknowledged only once the frame is queued for every peer. Absent = as published if the bridge has a spool. Without one, no publisher waits for a peer, and a push or pair with a store keeps each message of QoS 1 and 2 until the process has read it.':
+    '规则使用的最高 QoS。大于 0 时，帧进入每个对端的队列后才确认发布者。未设置 = 桥接有暂存区时与发布时相同。没有暂存区时，发布者不等待对端，有存储的 push 或 pair 会保留每条 QoS 1 和 2 消息，直到进程读取了它。',
   'any: also publishes with RETAIN. live: only publishes without RETAIN. retained: as any, and the stored messages to each new peer (push: to the first).':
     'any：也包括带 RETAIN 的发布。live：仅不带 RETAIN 的发布。retained：同 any，且把已保存的保留消息发给每个新对端（push：第一个对端）。',
   'Origin of the messages. mqtt: excludes messages from other bridges.': '消息的来源。mqtt：不包括来自其他桥接的消息。',
