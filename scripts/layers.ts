@@ -81,7 +81,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   feature: { within: 'features', values: ['base', 'outbound', 'mqtt', 'queue', 'sink'], seams: BELOW },
   /** Each feature.ts, and their list. */
   declaration: { within: 'features', values: ['base', 'config'], seams: [] },
-  admin: { within: 'tools', values: ['base', 'credentials', 'mqtt'], seams: BELOW },
+  admin: { within: 'tools', values: ['base', 'credentials', 'mqtt', 'recording'], seams: BELOW },
   gateway: { values: [...BELOW, 'webhook', 'tables', 'tracing', 'feature', 'admin'], seams: [] },
   cli: { within: 'tools', values: [...BELOW, 'tables', 'feature', 'admin', 'gateway'], seams: [] },
   library: { within: 'tools', values: [...BELOW, 'gateway'], seams: [] },

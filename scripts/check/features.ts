@@ -1,7 +1,8 @@
-// Checks the borders between the core and the features: the core imports nothing outside itself, and a feature imports
-// another only if it declares that. Both lists must match the code exactly, so neither can grow unnoticed, or keep an
-// entry that is no longer needed. Called by layers.ts. Pure.
+// Checks the borders around the features. The core imports no feature, a feature imports another only if it declares
+// that, and the gateway and the tools import only what feature-imports.ts lists. The declarations and that list must
+// match the code exactly, so neither can grow unnoticed or keep an unneeded entry. Called by layers.ts. Pure.
 import { FEATURES } from '../../src/features/features.ts';
+import { FEATURE_IMPORTS } from './feature-imports.ts';
 import type { Module } from './modules.ts';
 
 /** The features whose own code is held to a row of LAYERS in layers.ts. Any other has the row `feature`. */
@@ -9,18 +10,12 @@ const FEATURE_LAYERS: Readonly<Record<string, string>> = {
   accounts: 'auth',
   aedes: 'broker',
   backup: 'cli',
-  changes: 'gateway',
   'connection-test': 'gateway',
-  'dry-runs': 'gateway',
-  'http-auth': 'auth',
-  jwt: 'auth',
-  ldap: 'auth',
-  'mosquitto-import': 'config',
+  logins: 'auth',
   plugins: 'gateway',
   proxy: 'proxy',
   recording: 'recording',
   rules: 'rules',
-  scram: 'auth',
   sites: 'admin',
   sparkplug: 'sparkplug',
   standby: 'store',
@@ -40,24 +35,8 @@ const JOINTS: Readonly<Record<string, string>> = {
   doctor: 'cli',
 };
 
-/** What files of the core import from outside it. Without these imports, the core would need new hooks. */
-export const CORE_EXCEPTIONS: Readonly<Record<string, readonly string[]>> = {
-  'core/auth/acl/rules.ts': ['gateway/config/config.ts'],
-  'core/auth/authorizer.ts': ['features/accounts'],
-  'core/auth/chain.ts': ['features/accounts', 'features/ldap', 'features/scram'],
-  'core/auth/limits.ts': ['gateway/config/config.ts'],
-  'core/auth/options.ts': ['features/http-auth', 'features/jwt', 'features/ldap'],
-  'core/auth/realm.ts': ['features/accounts', 'features/ldap'],
-  'core/auth/realms.ts': ['features/accounts', 'features/http-auth', 'features/jwt', 'features/ldap', 'features/scram'],
-  'core/auth/users.ts': ['features/scram'],
-  'core/bridge/bridge.ts': ['features/uplinks', 'gateway/config/config.ts'],
-  'core/broker/client-views.ts': ['features/aedes'],
-  'core/broker/policy/json-schema.ts': ['gateway/config/pattern.ts'],
-  'core/broker/policy/payload.ts': ['gateway/config/config.ts'],
-  'core/broker/policy/quota.ts': ['gateway/config/config.ts'],
-  'core/broker/policy/rewrite.ts': ['gateway/config/config.ts'],
-  'core/broker/policy/topics.ts': ['gateway/config/config.ts'],
-};
+/** The one file outside itself from which the core may import, and only types. */
+const CONFIG_TYPES = 'gateway/config/config.ts';
 
 export interface BorderBreach {
   readonly file: string;
@@ -74,7 +53,11 @@ export function featureLayerOf(file: string): string {
   const [, name, inner] = file.split('/');
   if (inner === undefined) return 'declaration';
   const own = FEATURES.some((feature) => feature.name === name) ? (FEATURE_LAYERS[name] ?? 'feature') : undefined;
-  return JOINTS[inner.replace(/\.ts$/, '')] ?? own ?? `features/${name}`;
+  return (
+    JOINTS[file.endsWith('/keys.ts') && name === 'logins' ? 'keys' : inner.replace(/\.ts$/, '')] ??
+    own ??
+    `features/${name}`
+  );
 }
 
 /**
@@ -92,19 +75,22 @@ function* crossings(
   modules: readonly Module[],
 ): Iterable<BorderBreach & { readonly from: string; readonly to: string }> {
   for (const { file, source, imports } of modules)
-    for (const { target, at } of imports) {
+    for (const { target, at, typeOnly } of imports) {
       const [own, other] = [featureOf(file), featureOf(target)];
       const place = { file, line: source.slice(0, at).split('\n').length };
       if (file.startsWith('core/') && /^(?:gateway|features|tools)\//.test(target)) {
-        const to = other === undefined ? target : `features/${other}`;
-        yield { ...place, from: file, to, text: `the core may not import ${target}` };
+        if (target !== CONFIG_TYPES || !typeOnly)
+          yield { ...place, from: file, to: target, text: `the core may not import ${target}` };
+      } else if (other !== undefined && /^(?:gateway|tools)\//.test(file)) {
+        const text = `scripts/check/feature-imports.ts does not allow it to import ${target}`;
+        yield { ...place, from: file, to: target.slice('features/'.length), text };
       } else if (own !== undefined && other !== undefined && own !== other)
         yield { ...place, from: own, to: other, text: `${own} does not declare that it uses ${other}` };
     }
 }
 
 function allowedFor(from: string): readonly string[] {
-  return FEATURES.find(({ name }) => name === from)?.uses ?? CORE_EXCEPTIONS[from] ?? [];
+  return FEATURES.find(({ name }) => name === from)?.uses ?? FEATURE_IMPORTS[from] ?? [];
 }
 
 export function checkFeatures(modules: readonly Module[]): BorderBreach[] {
@@ -114,6 +100,6 @@ export function checkFeatures(modules: readonly Module[]): BorderBreach[] {
 /** The entries of the tables that no import needs. `modules` must be all of src/. */
 export function unusedEntries(modules: readonly Module[]): string[] {
   const used = new Set(Array.from(crossings(modules), ({ from, to }) => `${from} -> ${to}`));
-  const importers = [...FEATURES.map(({ name }) => name), ...Object.keys(CORE_EXCEPTIONS)];
+  const importers = [...FEATURES.map(({ name }) => name), ...Object.keys(FEATURE_IMPORTS)];
   return importers.flatMap((from) => allowedFor(from).map((to) => `${from} -> ${to}`)).filter((one) => !used.has(one));
 }

@@ -1,8 +1,8 @@
 // Generates docs/reference/from-mosquitto.md from the importer's tables and docs/reference/from-nanomq.md from the
 // schema, so that the pages always match the program. Called by docs.ts.
-import { MOSQUITTO_CHOICES } from '../../src/features/mosquitto-import/choices.ts';
-import type { Option, OptionVerdict } from '../../src/features/mosquitto-import/option.ts';
-import { OPTIONS } from '../../src/features/mosquitto-import/options.ts';
+import { MOSQUITTO_CHOICES } from '../../src/gateway/config/mosquitto/choices.ts';
+import type { Option, OptionVerdict } from '../../src/gateway/config/mosquitto/option.ts';
+import { OPTIONS } from '../../src/gateway/config/mosquitto/options.ts';
 import { NANOMQ_CHOICES } from '../../src/gateway/config/nanomq/choices.ts';
 import type { Inside, Key } from '../../src/gateway/config/schema/key.ts';
 import { ROOT } from '../../src/gateway/config/schema/schema.ts';

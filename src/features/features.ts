@@ -5,6 +5,7 @@ import { AEDES_FEATURE } from './aedes/feature.ts';
 import { BACKUP_FEATURE } from './backup/feature.ts';
 import { CONNECTION_TEST_FEATURE } from './connection-test/feature.ts';
 import type { Feature } from './feature.ts';
+import { LOGINS_FEATURE } from './logins/feature.ts';
 import { PLUGINS_FEATURE } from './plugins/feature.ts';
 import { PROXY_FEATURE } from './proxy/feature.ts';
 import { RECORDING_FEATURE } from './recording/feature.ts';
@@ -33,12 +34,5 @@ export const FEATURES: readonly Feature[] = [
   BACKUP_FEATURE,
   AEDES_FEATURE,
   PLUGINS_FEATURE,
-  // These have nothing to declare: the gateway, or the core's list of logins, calls them by name.
-  { name: 'changes', uses: ['dry-runs', 'plugins', 'sites'] },
-  { name: 'dry-runs', uses: ['accounts', 'rules', 'sites', 'uplinks'] },
-  { name: 'http-auth' },
-  { name: 'jwt' },
-  { name: 'ldap' },
-  { name: 'mosquitto-import', uses: ['uplinks'] },
-  { name: 'scram' },
+  LOGINS_FEATURE,
 ];

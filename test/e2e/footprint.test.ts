@@ -121,11 +121,11 @@ it.each(['src/tools/cli/run.ts', 'src/features/rules/engine.ts'])(
 it('every start needs no importer, and nothing of accounts, tokens or SCRAM', async () => {
   const files = await staticImportsOf('src/tools/cli/run.ts');
   const optional =
-    /mosquitto-import\/|keyvalue|(accounts|jwt|scram)\/(?!part|feature)|credentials\/accounts|account-commands/;
+    /config\/mosquitto\/|keyvalue|(accounts|jwt|scram)\/(?!part|feature|keys|fetch-keys)|scram-keys|credentials\/accounts|account-commands/;
   // What recognises a mosquitto.conf, and the secret that the chain owns.
   const detection = ['bridge', 'detect', 'general', 'lines', 'listener', 'option', 'options'];
   expect(files.filter((file) => optional.test(file)).sort()).toEqual([
-    ...detection.map((name) => `src/features/mosquitto-import/${name}.ts`),
-    'src/features/scram/secret.ts',
+    'src/features/logins/scram/secret.ts',
+    ...detection.map((name) => `src/gateway/config/mosquitto/${name}.ts`),
   ]);
 });

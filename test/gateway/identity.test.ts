@@ -1,5 +1,5 @@
 // What a client has stored stays its own when files move and listeners are renamed, across a reload and a restart, and
-// never passes to another set of users (auth/lineage.ts).
+// never passes to another set of users (gateway/logins/lineage.ts).
 import {
   copyFileSync,
   existsSync,

@@ -1,5 +1,5 @@
 // Options of token authentication for tests that build them without a configuration.
-import type { JwtOptions } from '../../src/features/jwt/jwt.ts';
+import type { JwtOptions } from '../../src/features/logins/jwt/jwt.ts';
 
 export const JWT_DEFAULTS: Omit<JwtOptions, 'secret' | 'keyfile'> = {
   algorithms: [],

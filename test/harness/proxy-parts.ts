@@ -8,10 +8,10 @@ import type { ConnectPacket } from '../../src/core/mqtt/packet.ts';
 import { CONNECT } from '../../src/core/mqtt/packet-type.ts';
 import { listenMemory, MemoryNetwork } from '../../src/core/transport/memory.ts';
 import { encodeProxyHeader } from '../../src/core/transport/proxy-line.ts';
-import { withPushback } from '../../src/core/transport/pushback.ts';
 import { LargeBuffers } from '../../src/core/transport/read-buffers.ts';
 import type { Connection, DialTarget, DnsRecord, HttpQuery } from '../../src/core/transport/transport.ts';
 import { addressFacts, type Facts } from '../../src/features/proxy/connect/facts.ts';
+import { withPushback } from '../../src/features/proxy/part/pushback.ts';
 import type {
   DiscoveryOptions,
   FilterOptions,

@@ -117,14 +117,25 @@ describe('layers', () => {
 describe('borders', () => {
   const uses = (from: string) => `import { f } from '${from}';\nexport const g = () => f();\n`;
 
-  it('keep the core from importing a feature, except where that is listed', () => {
-    const source = uses('../../features/ldap/directory.ts');
-    expect(one({ 'core/auth/a.ts': source })).toContain('the core may not import features/ldap/directory.ts');
-    expect(breaches({ 'core/auth/realms.ts': source })).toEqual([]);
+  it('keep the core from importing a feature, or more than types of the configuration', () => {
+    const found = (source: string): string => breaches({ 'core/auth/a.ts': source }).join();
+    expect(found(uses('../../features/logins/ldap/directory.ts'))).toContain('the core may not import features/logins');
+    expect(found(uses('../../gateway/config/config.ts'))).toContain('the core may not import gateway/config');
+    expect(found("import type { C } from '../../gateway/config/config.ts';\nexport type D = C;\n")).toBe('');
+  });
+
+  it('hold the gateway and the tools to the listed files of features', () => {
+    const source = uses('../../features/logins/ldap/directory.ts');
+    expect(breaches({ 'gateway/logins/realms.ts': source })).toEqual([]);
+    expect(one({ 'gateway/logins/a.ts': source })).toContain('does not allow it to import features/logins');
+    expect(one({ 'tools/cli/a.ts': source })).toContain('does not allow it to import features/logins');
+    expect(unusedEntries([])).toContain('gateway/logins/realms.ts -> logins/ldap/directory.ts');
   });
 
   it('let a feature import another only if it declares that', () => {
-    expect(one({ 'features/scram/a.ts': uses('../ldap/b.ts') })).toContain('scram does not declare that it uses ldap');
+    expect(one({ 'features/logins/a.ts': uses('../accounts/b.ts') })).toContain(
+      'logins does not declare that it uses accounts',
+    );
     expect(breaches({ 'features/tables/part.ts': uses('../rules/b.ts') })).toEqual([]);
   });
 

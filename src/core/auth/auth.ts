@@ -1,5 +1,5 @@
-// Decides who may connect (authenticators) and what they may do (authorizers). Begin with chain.ts, which builds both
-// for each listener, and then read authenticator.ts and authorizer.ts.
+// Decides who may connect (authenticators) and what they may do (authorizers). Begin with gateway/logins/chain.ts,
+// which builds both for each listener, and then read authenticator.ts and authorizer.ts.
 //  - The two are independent: a denial applies however the client has logged in.
 //  - Everything fails closed. An error in a source refuses the client, and a failed reload keeps the last good state.
 //  - A result comes directly or as a promise. The promise of a verdict rejects (ProtocolError 0x89) only if no source

@@ -12,3 +12,5 @@ export interface DeclaredConfig {}
 export interface DeclaredRoutes {}
 /** What a running part leaves for its feature's routes. */
 export interface DeclaredOffers {}
+/** The options of bridges, by their type. */
+export interface DeclaredBridges {}

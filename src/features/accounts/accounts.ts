@@ -5,6 +5,7 @@
 import type { Explanation } from '../../core/auth/acl/file.ts';
 import type { Subject } from '../../core/auth/acl/placeholder.ts';
 import type { Gate } from '../../core/auth/gate.ts';
+import type { AccountAction } from '../../core/auth/source.ts';
 import { errorText, GatewayError } from '../../core/base/errors.ts';
 import type { Log } from '../../core/base/log/log.ts';
 import { Mutex } from '../../core/base/mutex.ts';
@@ -14,7 +15,7 @@ import { PBKDF2 } from '../../core/credentials/hash-formats.ts';
 import { missingPackage, type PasswordHash, parseHash } from '../../core/credentials/password-hash.ts';
 import { answerAll, type CommandResult } from './commands.ts';
 import { BookDraft } from './draft.ts';
-import { type AccountAction, allowsByDefault, Judge } from './judge.ts';
+import { allowsByDefault, Judge } from './judge.ts';
 import { KeptText, type ReadText } from './kept-text.ts';
 
 /** Limits on commands per request and on queued requests. */

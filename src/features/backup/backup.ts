@@ -26,6 +26,7 @@ import { withNoun } from '../../core/base/text/plural.ts';
 import { version } from '../../core/base/version.ts';
 import { SQLITE_CORRUPT, SQLITE_NOTADB } from '../../core/store/sqlite/driver.ts';
 import { isInUse } from '../../core/store/sqlite/open.ts';
+import { realOf } from '../../gateway/changes/file-access.ts';
 import { dropInNames, FOLDER } from '../../gateway/config/drop-ins.ts';
 import { DiskSnapshot } from '../../gateway/config/snapshot.ts';
 import type { GatewayFile } from '../../tools/admin/admin.ts';
@@ -33,7 +34,6 @@ import type { Context, Io } from '../../tools/cli/command.ts';
 import { CtlClient } from '../../tools/cli/ctl/client.ts';
 import { sizeText } from '../../tools/cli/ctl/table.ts';
 import { configOptions, type StartOptions } from '../../tools/cli/start.ts';
-import { realOf } from '../changes/file-access.ts';
 import { importsOf } from '../plugins/trust.ts';
 import {
   cannot,

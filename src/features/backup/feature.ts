@@ -3,7 +3,7 @@ import type { Feature } from '../feature.ts';
 
 export const BACKUP_FEATURE: Feature = {
   name: 'backup',
-  uses: ['changes', 'plugins'],
+  uses: ['plugins'],
   commands: [
     {
       name: 'backup',

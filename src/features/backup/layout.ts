@@ -3,6 +3,7 @@
 import { accessSync, closeSync, constants, existsSync, lstatSync, readSync, statSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { textOrEmpty } from '../../core/base/system/optional-files.ts';
+import { realOf } from '../../gateway/changes/file-access.ts';
 import type { LoadOptions } from '../../gateway/config/config.ts';
 import { loadConfig, uncheckedTree } from '../../gateway/config/load.ts';
 import { GivenFiles } from '../../gateway/config/snapshot.ts';
@@ -10,7 +11,6 @@ import { blockAt, MAX_FILE_BYTES, textAt } from '../../gateway/config/text/node.
 import { inventoryOf } from '../../gateway/installation/inventory.ts';
 import type { GatewayFile, GatewayInventory } from '../../tools/admin/admin.ts';
 import { liesIn } from '../../tools/cli/service.ts';
-import { realOf } from '../changes/file-access.ts';
 import { openPlain, readPlain } from './copying.ts';
 import type { Manifest, SavedFile } from './manifest.ts';
 

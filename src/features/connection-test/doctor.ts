@@ -2,12 +2,13 @@
 // connection". Sends no message.
 
 import { PHRASES } from '../../core/base/text/phrases.ts';
-import type { BridgeOptions, MqttBridgeOptions } from '../../core/bridge/bridge.ts';
+import type { BridgeOptions } from '../../core/bridge/bridge.ts';
 import { bridgeOptions } from '../../gateway/options.ts';
 import type { ProbeStep } from '../../tools/admin/admin.ts';
 import { type Examination, type Finding, Findings } from '../../tools/cli/doctor/finding.ts';
 import { hasUnknownGateway } from '../../tools/cli/doctor/ports.ts';
 import { runningUplinks } from '../uplinks/doctor.ts';
+import type { MqttBridgeOptions } from '../uplinks/options.ts';
 import { type ExistingUplink, endangered, provingLink } from './existing.ts';
 import { probeNngBridge } from './nng.ts';
 import { probeMqttBridge } from './probe.ts';

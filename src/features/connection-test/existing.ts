@@ -2,9 +2,10 @@
 // user, so a second login can disconnect a bridge.
 
 import { statSync } from 'node:fs';
-import type { BridgeStatus, MqttBridgeOptions, RemoteWindow } from '../../core/bridge/bridge.ts';
+import type { BridgeStatus, RemoteWindow } from '../../core/bridge/bridge.ts';
 import { connectPacket, remoteTarget } from '../uplinks/line/connect.ts';
 import { connectForms } from '../uplinks/line/opening.ts';
+import type { MqttBridgeOptions } from '../uplinks/options.ts';
 
 export interface ExistingUplink {
   readonly options: MqttBridgeOptions;

@@ -7,7 +7,7 @@ import { errorText, GatewayError } from '../../core/base/errors.ts';
 import { hostOf, portOf, urlHost } from '../../core/base/net/url.ts';
 import { systemErrorText } from '../../core/base/system/system-error.ts';
 import { PHRASES, phrase } from '../../core/base/text/phrases.ts';
-import type { MqttBridgeOptions, RemoteWindow } from '../../core/bridge/bridge.ts';
+import type { RemoteWindow } from '../../core/bridge/bridge.ts';
 import { Attempt } from '../../core/outbound/attempt.ts';
 import { lookupHost } from '../../core/outbound/lookup.ts';
 import type { Destination } from '../../core/outbound/outbound.ts';
@@ -18,6 +18,7 @@ import type { DialTarget, TlsClientOptions } from '../../core/transport/transpor
 import type { ProbeStep } from '../../tools/admin/admin.ts';
 import { remoteTarget } from '../uplinks/line/connect.ts';
 import { askBroker, type BrokerQuestion, type MqttAnswers } from '../uplinks/line/probe.ts';
+import type { MqttBridgeOptions } from '../uplinks/options.ts';
 import { type ExistingUplink, provingLink, serversOf, type UplinkLink } from './existing.ts';
 import { connackText, filterText, type Keys, lacksRoom, publishText, tlsTrouble } from './texts.ts';
 

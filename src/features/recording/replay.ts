@@ -6,8 +6,8 @@ import { PHRASES } from '../../core/base/text/phrases.ts';
 import type { Broker, LocalClient } from '../../core/broker/broker.ts';
 import { readProperties, readTime } from '../../core/mqtt/message-json.ts';
 import type { Qos } from '../../core/mqtt/packet.ts';
-import { Player, REPLAY_CLIENT_ID } from '../../core/mqtt/player.ts';
 import type { Properties } from '../../core/mqtt/property.ts';
+import { Player, REPLAY_CLIENT_ID } from './player.ts';
 import type { Archive } from './protocol.ts';
 import type { MessageQuery, MessageRow, ReplayRequest, ReplayView } from './recording.ts';
 

@@ -24,7 +24,7 @@ const SECTIONS = {
 
 export const SITES_FEATURE: Feature = {
   name: 'sites',
-  uses: ['dry-runs', 'standby'],
+  uses: ['standby', 'uplinks'],
   log: { texts: MESSAGES, repeated: ['SITE-REFUSED'], events: { 'SITE-DUPLICATE': 'alarm' } },
   keys: {
     after: 'http_server',

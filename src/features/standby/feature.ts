@@ -16,7 +16,7 @@ const MESSAGES = {
 
 export const STANDBY_FEATURE: Feature = {
   name: 'standby',
-  uses: ['accounts', 'changes', 'plugins'],
+  uses: ['accounts', 'plugins'],
   log: { texts: MESSAGES },
   routes: { after: 'status', load: async () => (await import('./routes.ts')).CLUSTER_ROUTES },
   ctl: [{ name: 'cluster', after: 'follow', load: async () => (await import('./cli/cluster.ts')).addClusterCommands }],

@@ -22,7 +22,7 @@ export const TRACING_FEATURE: Feature = {
       name: 'tracing',
       stage: 'observer',
       isUsed: ({ tracing }) => tracing !== null,
-      load: async (wiring) => new (await import('./part.ts')).TracingPart(wiring),
+      load: async (wiring) => new (await import('./part/part.ts')).TracingPart(wiring),
     },
   ],
 };

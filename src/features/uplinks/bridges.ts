@@ -1,14 +1,14 @@
 // Creates MQTT bridge instances for the supervisor, loading their code on first use. Keeps each bridge's queue and
 // session state across its restarts, and also after its removal, unless the queue is empty.
 
-import type { BridgeInstance, MqttBridgeOptions } from '../../core/bridge/bridge.ts';
+import type { BridgeInstance } from '../../core/bridge/bridge.ts';
 import type { MqttWorkers } from '../../core/bridge/nng/link.ts';
 import { BRIDGE_SESSION } from '../../core/mqtt/client-id.ts';
 import type { QueueSet } from '../../core/queue/queue.ts';
 import type { RestoredSession } from '../../core/store/store.ts';
 import { forgetNotes } from './line/notes.ts';
 import { RemoteSession } from './line/session.ts';
-import type { MqttParts } from './options.ts';
+import type { MqttBridgeOptions, MqttParts } from './options.ts';
 import { OffTime } from './outgoing/off-time.ts';
 
 export interface MqttBridgesOptions extends MqttParts {

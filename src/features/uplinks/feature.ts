@@ -1,5 +1,6 @@
 // Bridges to other MQTT brokers.
 import type { Feature } from '../feature.ts';
+import type { MqttBridgeOptions } from './options.ts';
 import type { MQTT_BRIDGE_ROUTES } from './routes.ts';
 
 const MESSAGES = {
@@ -29,6 +30,9 @@ export const UPLINKS_FEATURE: Feature = {
 
 declare module '../../core/base/declared.ts' {
   interface DeclaredMessages extends Readonly<typeof MESSAGES> {}
+  interface DeclaredBridges {
+    readonly mqtt: MqttBridgeOptions;
+  }
   interface DeclaredRoutes {
     readonly uplinks: typeof MQTT_BRIDGE_ROUTES;
   }

@@ -1,8 +1,10 @@
 // Types of the effective auth configuration, as exported by config.ts. Made by config/build/auth.ts; gateway/options.ts
 // passes it to auth/ unchanged. Keys, their types and descriptions are in config/schema/auth.ts; this file adds only
 // derived fields.
+
+import type { REMOTE_KEYS } from '../../features/logins/jwt/keys.ts';
 import type { Position } from './problem.ts';
-import type { AUTH, REMOTE_KEYS } from './schema/auth.ts';
+import type { AUTH } from './schema/auth.ts';
 import type { Effective } from './schema/effective.ts';
 import type { Checked, ValueOf } from './schema/key.ts';
 

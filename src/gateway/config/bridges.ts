@@ -1,8 +1,7 @@
-// Types of the effective bridges.nng (SP peers) and bridges.mqtt (remote brokers) settings. Exported by config.ts.
-// Keys, their types and descriptions are in config/schema/nng.ts and uplinks/keys/schema.ts; this file adds only names
-// and derived fields.
+// Types of the effective bridges.nng settings. Exported by config.ts. Keys, their types and descriptions are in
+// config/schema/nng.ts; this file adds only names and derived fields.
 
-import type { MQTT_BRIDGE, MQTT_FORWARD, MQTT_SUBSCRIPTION } from '../../features/uplinks/keys/schema.ts';
+import type { MqttBridgeConfig } from '../../features/uplinks/keys/config.ts';
 import type { TlsClientConfig, TlsServerConfig } from './listeners.ts';
 import type { Position } from './problem.ts';
 import type { Effective } from './schema/effective.ts';
@@ -91,27 +90,6 @@ export interface NngConfig {
   readonly req: readonly NngReqConfig[];
   readonly rep: readonly NngRepConfig[];
 }
-
-type MqttKeys = Effective<ValueOf<typeof MQTT_BRIDGE>>;
-type WillKeys = NonNullable<MqttKeys['will']>;
-/** A rule of bridges.mqtt.<name>.forwards. */
-export type MqttForwardRule = Effective<ValueOf<typeof MQTT_FORWARD>> & Placed;
-/** A rule of bridges.mqtt.<name>.subscription. */
-export type MqttSubscriptionRule = Effective<ValueOf<typeof MQTT_SUBSCRIPTION>> & Placed;
-
-export type MqttBridgeConfig = Omit<MqttKeys, 'will' | 'ssl' | 'forwards' | 'subscription'> &
-  Placed & {
-    readonly name: string;
-    /** Set if the session at the remote is kept only because the bridge has a `clientid`. */
-    readonly impliedSession?: true;
-    readonly will: (Omit<WillKeys, 'properties'> & WillKeys['properties']) | null;
-    /** null if the server URL does not use TLS. */
-    readonly tls: TlsClientConfig | null;
-    /** ALPN protocol names to offer. */
-    readonly alpn: readonly string[];
-    readonly forwards: readonly MqttForwardRule[];
-    readonly subscription: readonly MqttSubscriptionRule[];
-  };
 
 export interface BridgesConfig {
   readonly nng: NngConfig;

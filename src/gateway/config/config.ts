@@ -24,9 +24,6 @@ import type { Tree } from './tree.ts';
 export type { AclRule, AclWho, AuthConfig, HttpAuthConfig, JwtConfig, RemoteKeysConfig } from './auth.ts';
 export type {
   ForwardRuleConfig,
-  MqttBridgeConfig,
-  MqttForwardRule,
-  MqttSubscriptionRule,
   NngCompat,
   NngPairConfig,
   NngPubConfig,

@@ -5,10 +5,11 @@
 import { buildRule } from '../../features/rules/keys/build.ts';
 import type { RuleConfig } from '../../features/rules/keys/config.ts';
 import { RULE } from '../../features/rules/keys/schema.ts';
+import { buildMqttBridge } from '../../features/uplinks/keys/build.ts';
+import type { MqttBridgeConfig } from '../../features/uplinks/keys/config.ts';
 import { MQTT_BRIDGE } from '../../features/uplinks/keys/schema.ts';
 import type {
   ForwardRuleConfig,
-  MqttBridgeConfig,
   NngBridgeConfig,
   NngBridgeType,
   NngCompat,
@@ -17,16 +18,7 @@ import type {
   NngSubConfig,
   SubscriptionRule,
 } from './bridges.ts';
-import {
-  buildMqttBridge,
-  buildPair,
-  buildPub,
-  buildPull,
-  buildPush,
-  buildRep,
-  buildReq,
-  buildSub,
-} from './build/bridges.ts';
+import { buildPair, buildPub, buildPull, buildPush, buildRep, buildReq, buildSub } from './build/bridges.ts';
 import type { Tree, TreeValue } from './config.ts';
 import { checkEffects } from './effects.ts';
 import type { Key } from './schema/key.ts';

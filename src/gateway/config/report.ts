@@ -1,5 +1,5 @@
 // The report of an import: settings changed, omitted, refused as less secure, or invalid. Filled by the imports in
-// features/mosquitto-import/ and config/nanomq/, returned by config/converting.ts. Holds no values that may be secret.
+// gateway/config/mosquitto/ and config/nanomq/, returned by config/converting.ts. Holds no values that may be secret.
 import type { Position, Problem } from './problem.ts';
 
 /** The findings of one import, in the order found. */

@@ -1,5 +1,5 @@
 // The files that the gateway writes to tidegate.d, next to the main file: their paths, and how they are read and
-// replaced. 50-console.conf holds the changes that were kept; features/changes/saved.ts describes .previous.json.
+// replaced. 50-console.conf holds the changes that were kept; gateway/changes/saved.ts describes .previous.json.
 import { constants, existsSync } from 'node:fs';
 import { access, mkdir, readFile } from 'node:fs/promises';
 import path from 'node:path';

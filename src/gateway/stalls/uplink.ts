@@ -1,7 +1,8 @@
 // How long an MQTT bridge may rightly deliver nothing. Bytes leave unseen through the kernel, a tunnel or a modem, so
 // they get the time that a very slow line needs. The bridge reports a silent or failing remote sooner by itself.
-import type { MqttBridgeOptions } from '../../core/bridge/bridge.ts';
+
 import type { Queue } from '../../core/queue/queue.ts';
+import type { MqttBridgeOptions } from '../../features/uplinks/options.ts';
 
 /** 8 kbit/s. */
 const SLOWEST_BYTES_PER_MS = 1;

@@ -10,6 +10,7 @@ import { ResultTopic } from '../../core/bridge/nng/results.ts';
 import { FALLBACK_TOPIC } from '../../core/bridge/nng/rules.ts';
 import { SKIP_TEXTS, whySkipped } from '../../core/bridge/nng/selection.ts';
 import type { Supervisor } from '../../core/bridge/supervisor.ts';
+import type { MqttBridgeConfig } from '../../features/uplinks/keys/config.ts';
 import type {
   BridgeControl,
   BridgeRef,
@@ -27,7 +28,6 @@ import { bridgePath } from '../bridging.ts';
 import { writtenDocument } from '../config/as-written.ts';
 import type {
   ForwardRuleConfig,
-  MqttBridgeConfig,
   NngBridgeConfig,
   NngCompat,
   NngReqConfig,

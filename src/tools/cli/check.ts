@@ -5,8 +5,8 @@ import { accessSync, constants } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { type Command, Option } from 'commander';
 import { PHRASES } from '../../core/base/text/phrases.ts';
-import type { StartProblem } from '../../features/changes/preflight.ts';
 import { checkRules } from '../../features/rules/part/part.ts';
+import type { StartProblem } from '../../gateway/changes/preflight.ts';
 import type { Loaded } from '../../gateway/config/config.ts';
 import { loadWithSource } from '../../gateway/config/load.ts';
 import { isRead, namedFiles } from '../../gateway/config/named-files.ts';
@@ -50,7 +50,7 @@ const ONLY_VIEWERS =
 export function thisProcess(): CheckPlace {
   const cwd = process.cwd();
   const startProblems = async (loaded: Loaded, folder: string): Promise<StartProblem[]> => {
-    const { firstStartProblems } = await import('../../features/changes/preflight.ts');
+    const { firstStartProblems } = await import('../../gateway/changes/preflight.ts');
     if (folder === cwd) return firstStartProblems(loaded);
     // The parts look for files from the working directory of the process.
     process.chdir(folder);

@@ -17,8 +17,8 @@ import type { Service } from '../../core/base/service.ts';
 import { sizeOrZero } from '../../core/base/system/optional-files.ts';
 import { runFolder } from '../../core/base/system/run-folder.ts';
 import { systemErrorText } from '../../core/base/system/system-error.ts';
-import type { StartAttempt } from '../../features/changes/fallback.ts';
-import type { Fallback } from '../../features/changes/machine.ts';
+import type { StartAttempt } from '../../gateway/changes/fallback.ts';
+import type { Fallback } from '../../gateway/changes/machine.ts';
 import type { Loaded, LogConfig } from '../../gateway/config/config.ts';
 import { loadConfig } from '../../gateway/config/load.ts';
 import { formatProblem } from '../../gateway/config/problem.ts';
@@ -202,7 +202,7 @@ export async function start(options: StartOptions, io: Io, parts: StartParts): P
   try {
     const { kept, files } = firstLook(options, parts, load);
     if (kept === null || ![kept, savedPath(kept)].some(existsSync)) return await attempt(files ?? load());
-    const { startOnFiles } = await import('../../features/changes/fallback.ts');
+    const { startOnFiles } = await import('../../gateway/changes/fallback.ts');
     return await startOnFiles(kept, load, attempt);
   } finally {
     systemd?.stop();

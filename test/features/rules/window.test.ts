@@ -1,4 +1,4 @@
-// The meaning of windows, over a stub broker on the fake clock. test/gateway/rule-windows.test.ts adds the store.
+// The meaning of windows, over a stub broker on the fake clock. rule-windows.test.ts adds the store.
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { timeInUtc } from '../../../src/core/mqtt/time-value.ts';
 import { flatten } from '../../../src/features/rules/items.ts';

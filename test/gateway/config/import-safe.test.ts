@@ -4,7 +4,7 @@
 // IMPORT_FILES=100000 IMPORT_SEED=7 for a long run.
 import { describe, expect, test } from 'vitest';
 import { GatewayError } from '../../../src/core/base/errors.ts';
-import { OPTION_KEYS } from '../../../src/features/mosquitto-import/options.ts';
+import { OPTION_KEYS } from '../../../src/gateway/config/mosquitto/options.ts';
 import { type Conversion, converted } from '../../harness/converting.ts';
 import { Random } from '../../harness/random.ts';
 import { rounds } from '../../harness/rounds.ts';

@@ -2,8 +2,8 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { KeptFiles } from '../../../src/features/changes/saved.ts';
 import { sectionsOf } from '../../../src/features/standby/part/comparison.ts';
+import { KeptFiles } from '../../../src/gateway/changes/saved.ts';
 import { loadConfig } from '../../../src/gateway/config/load.ts';
 import { formatProblem } from '../../../src/gateway/config/problem.ts';
 import { ROOT } from '../../../src/gateway/config/schema/schema.ts';

@@ -1,7 +1,7 @@
 // Fuzz target: answers of an LDAP server. Invariants: the parser of ldapts returns from every message that the check
 // passes.
 import { InvalidAsn1Error, MessageParser } from 'ldapts';
-import { Responses } from '../../../src/features/ldap/responses.ts';
+import { Responses } from '../../../src/features/logins/ldap/responses.ts';
 import { type ByteTarget, unless } from '../../harness/fuzz.ts';
 import { bytes as hex } from '../../harness/packets.ts';
 

@@ -19,7 +19,7 @@ export interface Mend {
 
 const LEDGER = ['test/search/limits/ledger.test.ts'];
 const HANDOVERS = ['test/search/model/handover.test.ts'];
-const TRIALS = ['test/features/changes/model.test.ts'];
+const TRIALS = ['test/gateway/changes/model.test.ts'];
 const finding = (words: string): string[] => ['test/search/model/findings.test.ts', '-t', words];
 const chains = (words: string): string[] => ['test/search/chains/chains.test.ts', '-t', words];
 const refusals = (words: string): string[] => ['test/search/chains/refusals.test.ts', '-t', words];
@@ -183,7 +183,7 @@ export const MENDS: readonly Mend[] = [
   },
   {
     fault: 'an imported mosquitto bridge loses its session',
-    folder: 'features/mosquitto-import',
+    folder: 'gateway/config/mosquitto',
     now: "'clean_start', startsClean(settings), clean",
     before: "'clean_start', settings.flag('cleansession') !== false, clean",
     tests: RANDOM_BRIDGES,
@@ -274,7 +274,7 @@ export const MENDS: readonly Mend[] = [
   },
   {
     fault: 'a change from afar writes to any file',
-    folder: 'features/changes',
+    folder: 'gateway/changes',
     now: 'checkFileAccess(before, after, () => withoutChanges(before, load));',
     before: '',
     tests: ['test/features/sites/limits.test.ts', '-t', 'writes outside the folders'],
@@ -390,28 +390,28 @@ export const MENDS: readonly Mend[] = [
   },
   {
     fault: 'a start that fails takes back a revocation',
-    folder: 'features/changes',
+    folder: 'gateway/changes',
     now: 'await withoutFailing(variantsOf(fallback?.kept ?? text, record, parts))',
     before: "load([], '')",
     tests: TRIALS,
   },
   {
     fault: 'a mistyped ACL file opens the box',
-    folder: 'features/changes',
+    folder: 'gateway/changes',
     now: 'units.some(closesAll) || ',
     before: '',
     tests: TRIALS,
   },
   {
     fault: 'a key that was not kept locks the desk out',
-    folder: 'features/changes',
+    folder: 'gateway/changes',
     now: 'differs(operators, before, after) &&',
     before: 'false &&',
     tests: TRIALS,
   },
   {
     fault: 'a password that was not kept outlives a start',
-    folder: 'features/changes',
+    folder: 'gateway/changes',
     now: 'text: keeps ? next.pendingText : undefined',
     before:
       "text: keeps ? next.pendingText + [...next.set].map(([k, v]) => k + '=' + JSON.stringify(v) + '\\n').join('') : undefined",

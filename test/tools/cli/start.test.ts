@@ -6,7 +6,7 @@ import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { GatewayError } from '../../../src/core/base/errors.ts';
 import { Ledger } from '../../../src/core/base/flow/ledger.ts';
 import type { Fields, Level } from '../../../src/core/base/log/log.ts';
-import { digestOfText } from '../../../src/features/changes/machine.ts';
+import { digestOfText } from '../../../src/gateway/changes/machine.ts';
 import type { GatewayParts } from '../../../src/gateway/gateway.ts';
 import { type RunnableGateway, type StartParts, start } from '../../../src/tools/cli/start.ts';
 import { tempFolder } from '../../harness/folders.ts';

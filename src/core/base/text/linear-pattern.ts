@@ -1,5 +1,5 @@
 // A linear-engine regex with bounded run time. Input that could take more than about 50 ms is rejected up front. Made
-// by config/pattern.ts; callers that match untrusted text treat TextTooLong as a refusal. The engine takes one step per
+// by pattern.ts; callers that match untrusted text treat TextTooLong as a refusal. The engine takes one step per
 // character and active state; the number of states is estimated from the pattern.
 
 /** At 50 to 90 ns each (Node.js 20, x64). */

@@ -6,12 +6,12 @@ import { parseHostPort } from '../../../core/transport/address.ts';
 import { Descriptors, DIAL_RESERVE } from '../../../core/transport/descriptors.ts';
 import { type DialOptions, dial } from '../../../core/transport/dial.ts';
 import { encodeProxyHeader } from '../../../core/transport/proxy-line.ts';
-import { withPushback } from '../../../core/transport/pushback.ts';
 import { LargeBuffers } from '../../../core/transport/read-buffers.ts';
 import { listenTcp } from '../../../core/transport/tcp.ts';
 import type { Listener, ListenerOptions } from '../../../core/transport/transport.ts';
 import { lazyTls, lazyWs, namesOf } from '../../../gateway/transports.ts';
 import type { ListenAt, ProxyTransports } from '../proxy.ts';
+import { withPushback } from './pushback.ts';
 import { watchedFiles } from './watched-files.ts';
 
 /** The error that the operating system would soon return. */
@@ -38,8 +38,7 @@ export function proxyTransports(): ProxyTransports {
       mayOpen();
       return (await import('../../../core/transport/udp.ts')).connectUdp(address, port);
     },
-    query: async (name, type, options) =>
-      (await import('../../../core/transport/dns-query.ts')).queryDns(name, type, options),
+    query: async (name, type, options) => (await import('./dns-query.ts')).queryDns(name, type, options),
     get: async (url, options) => (await import('../../../core/outbound/http.ts')).httpGet(url, options),
     files: watchedFiles,
     pushBack: withPushback,

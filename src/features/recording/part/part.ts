@@ -14,17 +14,17 @@ import {
 import type { Happenings } from '../happenings.ts';
 import type { ArchiveWiring } from './archive.ts';
 
-export interface HistoryParts extends Common {
+export interface RecordingParts extends Common {
   readonly happenings: Happenings;
   readonly broker: () => Engine;
 }
 
-export class HistoryPart implements Part {
+export class RecordingPart implements Part {
   readonly name = 'record';
   past: ArchiveWiring | null = null;
-  private readonly parts: HistoryParts;
+  private readonly parts: RecordingParts;
 
-  constructor(parts: HistoryParts) {
+  constructor(parts: RecordingParts) {
     this.parts = parts;
   }
 

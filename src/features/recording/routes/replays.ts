@@ -5,7 +5,6 @@ import * as v from 'valibot';
 import { memberOf, partsOf } from '../../../core/base/text/json-source.ts';
 import { PHRASES } from '../../../core/base/text/phrases.ts';
 import { readMessageJson } from '../../../core/mqtt/message-json.ts';
-import { Player, REPLAY_CLIENT_ID } from '../../../core/mqtt/player.ts';
 import { isTopicName } from '../../../core/mqtt/topic.ts';
 import { apiClient } from '../../../tools/admin/api/publish.ts';
 import { MOMENT, timesOf } from '../../../tools/admin/api/time-range.ts';
@@ -27,6 +26,7 @@ import {
   type TypeOf,
   whole,
 } from '../../../tools/admin/http/schema.ts';
+import { Player, REPLAY_CLIENT_ID } from '../player.ts';
 import type { ReplayView } from '../recording.ts';
 import { OF_RECORDING } from './recordings.ts';
 

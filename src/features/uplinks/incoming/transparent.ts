@@ -2,10 +2,10 @@
 // set at a limited rate, rather than tracking each change.
 import type { Clock, Timer } from '../../../core/base/clock.ts';
 import type { Broker } from '../../../core/broker/broker.ts';
-import { FilterSet } from '../../../core/mqtt/filter-set.ts';
 import type { Qos } from '../../../core/mqtt/packet.ts';
 import { isShared } from '../../../core/mqtt/topic.ts';
 import { intersect } from '../../../core/mqtt/topic-sets.ts';
+import { FilterSet } from './filter-set.ts';
 
 /** Minimum interval between reconciliations. */
 const EVERY_MS = 500;

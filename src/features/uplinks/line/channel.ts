@@ -1,8 +1,10 @@
 // The side channel of an MQTT bridge: the gateway's own messages to and from the remote broker, for admin/sites. They
 // travel at QoS 0 and touch neither the queue, the store nor the local broker. So they need no place in the send
 // window, pass while the queue is paused or the disk fails, and are lost while there is no connection.
+
+import type { ChannelLink } from '../../../core/bridge/bridge.ts';
 import type { Publication } from '../../../core/mqtt/message.ts';
-import type { ChannelLink, ChannelTopics, MqttBridgeOptions, MqttParts } from '../options.ts';
+import type { ChannelTopics, MqttBridgeOptions, MqttParts } from '../options.ts';
 import { subscribePacket } from './connect.ts';
 import type { RemoteConnection } from './connection.ts';
 import { outcomeText, type RequestOutcome, type Requests } from './requests.ts';

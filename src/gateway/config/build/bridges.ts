@@ -1,19 +1,12 @@
-// Builds NngConfig and MqttBridgeConfig from the checked tree, with cross-key checks. Pure: problems go to the sink;
-// loops are found by config/loops.ts. Sources: the documented rules of NNG bridges (matching, frame format); NanoMQ's
-// MQTT bridge keys.
+// Builds NngConfig from the checked tree, with cross-key checks. Pure: problems go to the sink;
+// loops are found by config/loops.ts. Sources: the documented rules of NNG bridges (matching, frame format).
 
-import { type BrokerUrl, parseBrokerUrl } from '../../../core/base/net/broker-url.ts';
 import { isLoopback } from '../../../core/base/net/networks.ts';
 import { parseSpUrl, spScheme } from '../../../core/base/net/sp-url.ts';
 import { SYSTEM_TLS } from '../../../core/base/net/system-tls.ts';
-import { maskUrl } from '../../../core/base/net/url.ts';
 import { hexTag, tagBytes } from '../../../core/base/text/frame-tag.ts';
-import { PHRASES } from '../../../core/base/text/phrases.ts';
-import { checkRemoteTopics } from '../../../features/uplinks/keys/remote-topics.ts';
-import { MQTT_BRIDGE } from '../../../features/uplinks/keys/schema.ts';
 import type {
   ForwardRuleConfig,
-  MqttBridgeConfig,
   NngBridgeType,
   NngCompat,
   NngConfig,
@@ -26,7 +19,7 @@ import type {
 } from '../bridges.ts';
 import type { TlsClientConfig, TlsServerConfig } from '../listeners.ts';
 import type { Position } from '../problem.ts';
-import { type Effective, effective } from '../schema/effective.ts';
+import { effective } from '../schema/effective.ts';
 import type { ValueOf } from '../schema/key.ts';
 import {
   FORWARD,
@@ -44,7 +37,7 @@ import {
 import { filterAsPrefix } from '../schema/notation.ts';
 import type { CheckedRoot } from '../schema/schema.ts';
 import type { Sink } from '../sink.ts';
-import { address, checkAuthorities, tlsClient, tlsServer, tlsVersion } from './values.ts';
+import { address, checkAuthorities, tlsClient, tlsServer } from './values.ts';
 
 type PubKeys = ValueOf<typeof NNG_PUB>;
 type SubKeys = ValueOf<typeof NNG_SUB>;
@@ -54,11 +47,9 @@ type PairKeys = ValueOf<typeof NNG_PAIR>;
 type ReqKeys = ValueOf<typeof NNG_REQ>;
 type RepKeys = ValueOf<typeof NNG_REP>;
 type NngKeys = PubKeys | SubKeys | PushKeys | PullKeys | PairKeys | ReqKeys | RepKeys;
-type MqttKeys = ValueOf<typeof MQTT_BRIDGE>;
-type WillKeys = NonNullable<Effective<MqttKeys>['will']>;
 
 /** The default: trust the system's certificate authorities. */
-const DEFAULT_TLS: TlsClientConfig = { ...SYSTEM_TLS, verifyName: true, minVersion: 'TLSv1.2', ciphers: null };
+export const DEFAULT_TLS: TlsClientConfig = { ...SYSTEM_TLS, verifyName: true, minVersion: 'TLSv1.2', ciphers: null };
 
 export function buildNng(root: CheckedRoot, sink: Sink): NngConfig {
   const { compat: named, pub, sub, push, pull, pair, req, rep } = root.bridges.nng;
@@ -341,117 +332,6 @@ function checkKeptTag(rule: SubscriptionKeys, sink: Sink): void {
 
 // --- MQTT bridges
 // -----------------------------------------------------------------------------------------------------------
-
-/** NanoMQ's default of max_send_queue_len. Files tend to spell it out without meaning to limit a queue on disk. */
-const USUAL_QUEUE_LENGTH = 1024;
-
-export function buildMqttBridges(root: CheckedRoot, persistent: boolean, sink: Sink): MqttBridgeConfig[] {
-  return [...root.bridges.mqtt].map(([name, block]) => {
-    const bridge = buildMqttBridge(name, block, sink);
-    if (persistent && bridge.maxSendQueueLen === USUAL_QUEUE_LENGTH && (bridge.queue?.maxCount ?? null) === null) {
-      const text = `an outage keeps only ${USUAL_QUEUE_LENGTH} messages; remove the key to keep what fits on the disk`;
-      sink.doubt(block, 'max_send_queue_len', text);
-    }
-    return bridge;
-  });
-}
-
-/** Builds one bridges.mqtt.<name>; also used for REST input. */
-export function buildMqttBridge(name: string, block: MqttKeys, sink: Sink): MqttBridgeConfig {
-  const server = parseBrokerUrl(block.server);
-  if (typeof server === 'string') sink.refuse(block, 'server', server);
-  const kind = typeof server === 'string' ? null : server.kind;
-  const isQuic = kind === 'quic';
-  if (isQuic) sink.doubt(block, 'server', 'QUIC is not supported, so this bridge does not run');
-  for (const other of block.hybrid_servers) {
-    const parsed = parseBrokerUrl(other);
-    if (typeof parsed === 'string') sink.refuse(block, 'hybrid_servers', `${maskUrl(other)}: ${parsed}`);
-    else if (parsed.kind === 'quic') sink.doubt(block, 'hybrid_servers', `${maskUrl(other)}: QUIC is not supported`);
-  }
-  checkRemoteTopics(block, sink);
-  if (block.enable) checkSubscriptions(block, sink);
-  const { will, ssl: _, forwards, subscription, ...own } = effective(MQTT_BRIDGE, block);
-  const wouldKeep = sink.member(block, 'clientid') !== undefined && subscription.some(({ qos }) => qos > 0);
-  if (
-    wouldKeep &&
-    own.hybridBridging &&
-    own.hybridServers.length > 0 &&
-    sink.member(block, 'clean_start') === undefined
-  ) {
-    const text =
-      'the session is clean, so commands that come while the bridge is away are lost; write clean_start = false';
-    sink.doubt(block, 'hybrid_servers', `${text} to keep them, which can repeat some after a failover, or true`);
-  }
-  return {
-    ...own,
-    name,
-    enable: own.enable && !isQuic,
-    ...(own.preset === 'none' && sink.member(block, 'clean_start')?.implied ? { impliedSession: true } : {}),
-    will: will === null ? null : mqttWill(will),
-    tls: mqttTls(block, kind, sink),
-    alpn: block.ssl?.enable ? block.ssl.alpn : [],
-    forwards: forwards.map((rule, i) => ({ ...rule, source: sink.at(block.forwards[i]) })),
-    subscription: subscription.map((rule, i) => ({ ...rule, source: sink.at(block.subscription[i]) })),
-    hybridServers: own.hybridBridging ? own.hybridServers : [],
-    source: sink.at(block),
-  };
-}
-
-/** Names the keys of a subscription whose defaults can lose a command or a value. */
-function checkSubscriptions(block: MqttKeys, sink: Sink): void {
-  const { proto_ver: version, clientid, conn_properties: properties } = block;
-  const hasExpiry =
-    properties.session_expiry_interval === null ? clientid !== null : properties.session_expiry_interval > 0;
-  const keepsSession = !block.clean_start && (version !== 5 || hasExpiry);
-  for (const rule of block.subscription) {
-    if (keepsSession && !sink.written(rule, 'qos'))
-      sink.doubt(
-        rule,
-        'qos',
-        'is not set, so commands that come while the bridge is away are lost, although the remote keeps its session; ' +
-          'write qos = 1 to get them, or 0',
-      );
-    if ((version ?? 5) < 5 && rule.retain === null)
-      sink.doubt(
-        rule,
-        'retain',
-        'is not set, and before MQTT 5 a remote may not say whether a message was retained; ' +
-          'write retain = false for commands, or true for setpoints',
-      );
-  }
-}
-
-function mqttWill({ properties, ...will }: WillKeys): NonNullable<MqttBridgeConfig['will']> {
-  return { ...will, ...properties };
-}
-
-function mqttTls(block: MqttKeys, kind: BrokerUrl['kind'] | null, sink: Sink): TlsClientConfig | null {
-  const { ssl } = block;
-  if (kind !== 'tls' && kind !== 'wss') return null;
-  if (ssl?.enable === false && block.enable) {
-    const text = 'does not turn TLS off with such a server, whose scheme decides; it only disables the rest of ssl';
-    sink.doubt(ssl, 'enable', text);
-  }
-  if (ssl === null || !ssl.enable) return DEFAULT_TLS;
-  const { psk, psk_identity: pskIdentity } = ssl;
-  if ((psk === null) !== (pskIdentity === null))
-    sink.refuse(ssl, psk === null ? 'psk' : 'psk_identity', PHRASES.halfPsk);
-  for (const key of ['cacertfile', 'certfile', 'keyfile'] as const)
-    if (psk !== null && ssl[key] !== null) sink.refuse(ssl, key, 'cannot be combined with psk');
-  return {
-    psk,
-    pskIdentity,
-    ca: ssl.cacertfile,
-    cert: ssl.certfile,
-    key: ssl.keyfile,
-    keyPassword: ssl.key_password,
-    verify: ssl.verify_peer,
-    verifyName: ssl.verify_name,
-    serverName: ssl.servername ?? ssl.sni,
-    minVersion: tlsVersion(ssl.min_version),
-    ciphers: ssl.ciphers,
-  };
-}
 
 /** The normalized address of a URL, used to detect two sockets on the same endpoint. */
 export function meetingPoint(url: string): string {

@@ -26,12 +26,12 @@ import { Restorer, readPacks, TABLES, type Table } from '../../../core/store/sql
 import { FORMAT_VERSION } from '../../../core/store/sqlite/schema.ts';
 import { sqliteJournal } from '../../../core/store/sqlite/sqlite.ts';
 import type { Journal, StoredMessage } from '../../../core/store/store.ts';
-import { MAGIC, readMosquittoDb } from '../../../features/mosquitto-import/cli/mosquitto-db.ts';
 import type { PostgresPlace } from '../../../features/standby/cli/store.ts';
 import type { Context } from '../command.ts';
 import { cannotRead } from '../usage.ts';
 import { decodeLines } from '../user-lines.ts';
 import { finishImport, type ImportState, linesOf, type StoreDump, tellLine } from './lines.ts';
+import { MAGIC, readMosquittoDb } from './mosquitto-db.ts';
 
 /** Lines, or their bytes, imported before waiting for a commit. */
 const IMPORT_STEP = 1000;
@@ -319,7 +319,7 @@ async function mosquittoLines(file: string, options: ImportOptions): Promise<Mos
   if (!isOne) return null;
   const time = present();
   const database = readMosquittoDb(await readFile(file), time);
-  const { handToBridges, bridgeChoice } = await import('../../../features/mosquitto-import/cli/mosquitto-bridges.ts');
+  const { handToBridges, bridgeChoice } = await import('./mosquitto-bridges.ts');
   const { restored, notes } = handToBridges(database, bridgeChoice(options.config, options.bridge ?? []));
   return { input: Readable.from(textOf(restored, time)), expired: database.expired, notes };
 }

@@ -1,7 +1,7 @@
 // The rule tester, the dry run of a change and the running bridge agree on what a rule takes.
 import { expect, test } from 'vitest';
-import { bridgeOutlet } from '../../../../src/features/dry-runs/outlets.ts';
 import { loadConfig } from '../../../../src/gateway/config/load.ts';
+import { bridgeOutlet } from '../../../../src/gateway/dry-runs/outlets.ts';
 import { startedBox } from '../../../mistakes/box.ts';
 
 const MESSAGES = [

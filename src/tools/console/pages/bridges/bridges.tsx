@@ -1,6 +1,7 @@
 // Bridges page: flow diagrams with live rates; add, edit, switch, remove; a rule test bench.
 
 import { useState } from 'preact/hooks';
+import { ConnectionTest } from '../../../../features/connection-test/console/test.tsx';
 import type { BridgeStatusJson } from '../../../admin/api/bridges.ts';
 import type { KeyInfo } from '../../../admin/api/settings.ts';
 import type { InputOf } from '../../../admin/client.ts';
@@ -32,7 +33,6 @@ import {
   TextField,
 } from '../../ui/parts.tsx';
 import { Unsettled } from '../../ui/unsettled.tsx';
-import { ConnectionTest } from './connection-test.tsx';
 import { BridgeDialog, writtenOf } from './dialog.tsx';
 import { type Direction, RuleTester } from './rule-tester.tsx';
 

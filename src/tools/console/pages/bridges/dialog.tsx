@@ -1,6 +1,8 @@
-// The dialog for adding or editing a bridge: NNG (nng-form.tsx) or MQTT (mqtt-form.tsx). Keys that have no field are
-// edited as JSON. Errors from the gateway are shown at their field.
+// The dialog for adding or editing a bridge: NNG (nng-form.tsx) or MQTT (uplinks/console/form.tsx). Keys that have no
+// field are edited as JSON. Errors from the gateway are shown at their field.
 import { useState } from 'preact/hooks';
+import { ConnectionTest } from '../../../../features/connection-test/console/test.tsx';
+import { mqttLook } from '../../../../features/uplinks/console/form.tsx';
 import type { ApiProblem, NngDirection } from '../../../admin/admin.ts';
 import type { BridgeStatusJson } from '../../../admin/api/bridges.ts';
 import type { KeyInfo } from '../../../admin/api/settings.ts';
@@ -14,8 +16,6 @@ import { t } from '../../lib/words.ts';
 import { type BridgeLook, type FormBlock, flagOf, KeyFields, NameField, RuleEditors } from '../../ui/block.tsx';
 import { type Closing, FormDialog } from '../../ui/form.tsx';
 import { Alert, SelectField, TextField } from '../../ui/parts.tsx';
-import { ConnectionTest } from './connection-test.tsx';
-import { mqttLook } from './mqtt-form.tsx';
 import { nngLook } from './nng-form.tsx';
 
 type Kind = NngDirection | 'mqtt';

@@ -1,0 +1,34 @@
+// What a request that names keys has to know of the edits that a person has made in the files since they were last
+// loaded. The request applies none of those edits (proposals.ts). Changes and writes nothing.
+
+import { PHRASES } from '../../core/base/text/phrases.ts';
+import { same } from '../config/keep.ts';
+import { overridesOf } from '../edits/edits.ts';
+import { type LoadKept, reasonOf } from '../edits/kept.ts';
+import type { Proposal, Proposing } from './proposals.ts';
+
+/**
+ * A warning if the files have edits that are not loaded. Throws if the next start could load those edits, but not
+ * together with the change that is to be kept.
+ * @param load reads the files as they are now
+ */
+export function unloadedEdits(current: Proposing, load: LoadKept, { next, paths, keeps }: Proposal): string[] {
+  if (paths === undefined || current.keptFile === null) return [];
+  const set = overridesOf(next.set);
+  try {
+    const isSame = same(load(set, next.pendingText).tree, current.loadApplied(set, next.pendingText).tree);
+    return isSame ? [] : [PHRASES.unloadedEdits];
+  } catch (error) {
+    if (keeps === undefined || !isValid(() => load(set, current.revision.pendingText))) return [PHRASES.unloadedErrors];
+    throw new Error(`it does not fit the edits of the files that are not loaded yet: ${reasonOf(error)}`);
+  }
+}
+
+function isValid(load: () => unknown): boolean {
+  try {
+    load();
+    return true;
+  } catch {
+    return false;
+  }
+}
