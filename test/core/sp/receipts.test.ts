@@ -1,5 +1,6 @@
 // When a message on a pipe counts as delivered: src/core/sp/receipts.ts.
 import { expect, test, vi } from 'vitest';
+import { SMALL_BYTES } from '../../../src/core/base/net/sp-limits.ts';
 import type { PendingOutput } from '../../../src/core/sp/pending-output.ts';
 import { Receipts, TRIAL_MS } from '../../../src/core/sp/receipts.ts';
 import { FakeClock } from '../../harness/clock.ts';
@@ -19,11 +20,15 @@ function pipe() {
 
 test('a message is on trial only if it is the largest so far, or behind such a message', () => {
   const { clock, send } = pipe();
-  const first = [send(100), send(10)];
+  const first = [send(5000), send(10)];
   expect(first.map((receipt) => receipt.state())).toEqual(['waiting', 'waiting']);
   clock.advance(TRIAL_MS);
-  const all = [...first, send(100), send(101), send(1)];
+  const all = [...first, send(5000), send(5001), send(1)];
   expect(all.map((receipt) => receipt.state())).toEqual(['taken', 'taken', 'taken', 'waiting', 'waiting']);
+});
+test('a small message has no trial', () => {
+  const { send } = pipe();
+  expect([send(SMALL_BYTES).state(), send(SMALL_BYTES + 1).state()]).toEqual(['taken', 'waiting']);
 });
 test.each([
   [true, 'taken'],
@@ -32,9 +37,9 @@ test.each([
   'a peer that closes during a trial (read all: %s) leaves the message %s, however late that is known',
   (read, state) => {
     const { clock, receipts, send } = pipe();
-    const earlier = send(10);
+    const earlier = send(5000);
     clock.advance(TRIAL_MS);
-    const tried = send(20);
+    const tried = send(6000);
     expect(receipts.peerEnded()).toBe(true);
     clock.advance(TRIAL_MS);
     expect([tried.state(), tried.closing()]).toEqual(['waiting', true]);
