@@ -14,6 +14,7 @@
 //
 // A revoked console login is never on trial, and is always saved (login-saver.ts).
 
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { within } from '../../core/base/clock.ts';
 import { PHRASES } from '../../core/base/text/phrases.ts';
 import { formatDuration } from '../../core/base/text/units.ts';
@@ -277,7 +278,10 @@ export class ConfigChanges {
     let review: Review;
     let unloaded: string[];
     try {
+      // Each step loads the configuration again, which takes long with many rules. Traffic goes on in between.
+      await nextTurn();
       await this.check(proposal, request);
+      await nextTurn();
       unloaded = unloadedEdits(current, this.parts.load, proposal);
       const { effective, afterRestart } = proposal.next;
       const starts =
