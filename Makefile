@@ -111,7 +111,7 @@ test-ci: setup peers build ## CI's tests: also the heavy ones and those with oth
 test-rest: setup peers build
 	@$(call vitest,medium gates,$(cached))
 
-test-all: setup peers build ## also floods, faults, models and browsers; runs make peers, 40 minutes
+test-all: setup peers build ## also floods, faults, models and browsers; runs make peers, 50 minutes
 	@$(call vitest,$(all),$(cached) $(TESTS))
 
 test-full: export ALL_ROUNDS = 1
