@@ -68,7 +68,8 @@ describe('a worker that ends at every job', () => {
     const box = await crashing(topicOf, async (box) => (await queueOf(box)).dead_letters === 5);
     const status = await box.ctl('status');
     const [, command = ''] = /dead letters +5 in nng:req:detector; .*: tidegate ctl (.*)/.exec(status) ?? [];
-    expect(status).not.toContain('degraded');
+    // Five crashes can make a crash loop. The dead letters themselves degrade nothing.
+    expect(status).not.toMatch(/degraded(?!.*its workers keep crashing)/);
     expect(await box.doctor()).toMatch(/WARN .*nng:req:detector has 5 dead letters\n.*queue retry nng:req:detector/);
     expect(await box.ctl(command)).toBe('5 moved\n');
     expect((await box.ctl('status')) + (await box.doctor())).not.toContain('dead letter');

@@ -256,7 +256,7 @@ describe.skipIf(!hasInflux)('a table (needs influxd)', () => {
 
   it.each([
     ['nameless', '', 'tags = []', [{ topic: 'pump/a' }, { topic: 'pump/b' }]],
-    ['tagged', ', d = topic', 'tags = [d]', [{ d: 'pump/a' }, { d: 'pump/b' }]],
+    ['own_tag', ', d = topic', 'tags = [d]', [{ d: 'pump/a' }, { d: 'pump/b' }]],
   ])('tells apart the samples of two pumps that are %s', async (table, set, tags, names) => {
     await bench.use(`tables.${table} { url = "${influx.url}", ${tags} }
       rules.r { from = "line/+/+", every = 1s, hold = 0, to = "pump/{1}", to_table = ${table}, set { "*" = payload${set} } }`);

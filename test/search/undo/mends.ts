@@ -40,7 +40,7 @@ export const MENDS: readonly Mend[] = [
   },
   {
     fault: 'the same name in another password file continues a session',
-    folder: 'core/auth',
+    folder: 'gateway/logins',
     now: "(this.absentees.current(owner).realm ?? '') === (client.realm ?? '')",
     before: 'true',
   },
