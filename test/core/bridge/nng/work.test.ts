@@ -286,14 +286,15 @@ test('results that are all denied wait, and their jobs are not done again', asyn
 test('open jobs outlive a restart of the bridge, in the frame format that they were queued with', async () => {
   const options = await start();
   await queue('a');
-  await worker();
+  const one = await worker();
   const changed = bench.supervisor.change({ ...options, sendBuffer: 1000, work: [{ ...RULE, frame: 'topic' }] });
   await settle();
   await pass(5000);
   await pass(1000);
   await changed;
   await queue('b');
-  expect((await worker()).seen.slice(0, 1)).toEqual(['a']);
+  // The worker dials again on the real clock.
+  await expect.poll(() => pass(100).then(() => one.seen)).toEqual(['a', 'a', 'job/b/b']);
 });
 test.each([1, 2, 3])('with order = topic, results keep their order through crashes (seed %d)', async (seed) => {
   const random = new Random(seed);
