@@ -135,6 +135,28 @@ test.skipIf(!canMount()).for(['push', 'pair'] as const)(
   },
 );
 
+test.for([
+  ['push', 0],
+  ['push', 5],
+  ['pair', 0],
+  ['pair', 5],
+] as const)('at max_size, a %s with %i stored messages refuses nobody and holds nobody up', async ([type, stored]) => {
+  const site = await started(confOf(type, 'persistence.max_size = 4MB,'));
+  const { bound, broker } = site.gateway;
+  if (stored > 0) await publishAll(bound[0].port, 'in/a', numbers(stored));
+  const filler = broker.attach({ clientId: 'c', username: null, kind: 'api', bridge: null, trusted: true });
+  for (let i = 0; broker.journal.accepting; i++) {
+    filler.publish(`kept/${i}`, Buffer.alloc(100_000), 0, 100_000, 1, true);
+    await new Promise<void>((resolve) => broker.journal.whenDurable(resolve));
+  }
+  await publishAll(bound[0].port, 'in/a', numbers(20, stored));
+  const got = await worker(type, site.folder);
+  const pictures = numbers(15, stored + 20).map((text) => text.padEnd(50_000));
+  await publishAll(bound[0].port, 'in/a', pictures);
+  await untilCount(() => got.length, stored + 35);
+  expect([got, broker.journal.accepting]).toEqual([numbers(stored + 35), false]);
+});
+
 test.for(['', 'bridges.nng.push.w.spool = 1GB'])(
   'a worker that returns to a backlog gets all live frames of QoS 0 too (%s)',
   async (more) => {

@@ -173,6 +173,11 @@ export abstract class QueueContents implements LaneOwner {
     return (this.store?.diskFault ?? null) !== null;
   }
 
+  get isAtMaxSize(): boolean {
+    const { store } = this;
+    return store !== null && !store.accepting && !this.diskFails && (store.lackingBytes ?? 0) > 0;
+  }
+
   get oldestAt(): number {
     let oldest = this.backlog?.line.peek()?.queuedAt ?? Number.POSITIVE_INFINITY;
     for (const lane of this.lanes) {
