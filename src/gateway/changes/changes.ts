@@ -295,7 +295,7 @@ export class ConfigChanges {
     proposal = { ...proposal, warnings, report: { ...proposal.report, ...review.report } };
     const asked = trialRequest(caution, confirmMs, current.revision.effective.config.remoteChanges.confirmWithinMs);
     if (caution.dryRun !== true && !isRestart)
-      return this.apply(proposal, asked, request.isAct === true, doubts, unloaded);
+      return this.apply(proposal, asked, request.isAct === true, [...doubts, ...unloaded]);
     const result = await this.dryRun(proposal, doubts);
     if (caution.dryRun === true || !result.ok) return result;
     return this.trials.restart(proposal.next, asked).then(
@@ -358,11 +358,10 @@ export class ConfigChanges {
     asked: TrialRequest,
     isAct: boolean,
     doubts: readonly string[],
-    unloaded: readonly string[],
   ): Promise<ChangeResult> {
     const { current, trials } = this;
     const { reread, keeps } = proposal;
-    const warnings = [...doubts, ...unloaded];
+    const warnings = [...doubts];
     const before = current.revision;
     const result = await trials.apply(proposal, asked, isAct, warnings);
     if (!result.ok) return result;

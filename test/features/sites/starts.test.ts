@@ -131,6 +131,14 @@ describe('ctl restart', SLOW, () => {
     expect([await valueAt(box, 'persistence.sync'), keptBy(box)]).toEqual(['ack', '']);
   });
 
+  test("in a roll-out lists the edits of the site's files that it would load", async (context) => {
+    const { hub, box, expect } = await given(context);
+    appendFileSync(`${box.folder}/site.conf`, '\nmqtt.max_mqueue_len = 600');
+    const dryRun = async (words: string) => (await hub.run(`${ROLLOUT} --restart --dry-run --set ${words}`)).text;
+    expect(await dryRun('persistence.sync=off')).toMatch(/mqtt.max_mqueue_len.*600.*persistence.sync.*off/s);
+    expect(await dryRun('log.level=error')).not.toContain('max_mqueue_len');
+  });
+
   test('lets a roll-out try keys that need a restart', async (context) => {
     const { hub, box, expect } = await given(context);
     box.write('fails.mjs', FAILS);

@@ -49,6 +49,8 @@ test.each([
     expect(dry, where).toMatchObject({ code: 0, data: { differences: [{ key }], new_warnings: [] } });
     const done = await call(method, where, body);
     for (const { data } of [dry, done]) expect(data.warnings, where).toContain(warning);
+    // After a change, `ctl` prints only these.
+    expect(done.data.new_warnings, where).toEqual([warning]);
     expect([site.config.mqtt.maxQos, site.config.rules.find(({ name }) => name === 'own')?.to]).toEqual([2, 'b']);
   }
 });

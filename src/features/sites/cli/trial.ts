@@ -69,15 +69,19 @@ export class SiteTrial {
       this.exact = change.isExact || undefined;
       this.body = { patch: change.patchFor(site, bridge), unset: [...change.unset] };
       const found = await this.dryRun();
-      const { changed = [], need_restart = [], restarts = [], clients_dropped, differences, missing } = found;
+      const { changed = [], need_restart = [], restarts = [], clients_dropped, missing } = found;
       this.changed = [...changed, ...restarts];
       const restartsSite = restart && need_restart.length > 0;
       if (found.up_to_date === true && !restartsSite) return { result: 'up-to-date', detail: '', missing };
       const untried = changed.filter((part) => need_restart.includes(part));
       if (!restartsSite && untried.length > 0)
         throw new Error(`the change of ${untried.join(' ')} needs a restart; add --restart`);
-      const ofRestart = restartsSite ? (await this.call('POST /restart', { dry_run: true })).data?.cuts : [];
-      const cuts = [...new Map([...(found.cuts ?? []), ...(ofRestart ?? [])].map((cut) => [cut.text, cut])).values()];
+      const ofRestart = restartsSite ? (await this.call('POST /restart', { dry_run: true })).data : undefined;
+      const allCuts = [...(found.cuts ?? []), ...(ofRestart?.cuts ?? [])];
+      const cuts = [...new Map(allCuts.map((cut) => [cut.text, cut])).values()];
+      // A restart also loads the edits that wait in the site's files.
+      const allDifferences = [...(ofRestart?.differences ?? []), ...(found.differences ?? [])];
+      const differences = [...new Map(allDifferences.map((one) => [one.key, one])).values()];
       this.accepted = cuts.map(({ id }) => id);
       const restarted = restartsSite ? 'the gateway' : restarts.join(' ');
       const changes = `would change ${changed.join(' ') || 'only its files'}`;
