@@ -71,16 +71,17 @@ export function tableContract(rig: TableRig): void {
     const { bench, db } = rig;
     await use('sent', '');
     const texts = ['21.50', '{ "a" : 1 }', 'the pump\'s \\ "valve"; --', '温度 🌡', '', 'x'.repeat(70_000)];
-    const binary = ['ff00', '1500', '41000000', '00000000', '00', '3132000000000000', '7b220000'];
-    await bench.send('sent', [...texts, 'ON\0', '{"a":1}\0\0', ...binary.map((hex) => Buffer.from(hex, 'hex'))]);
+    const binary = ['ff00', '1500', '41000000', '00000000', '00', '3132000000000000', '7b220000', '00'.repeat(16)];
+    const padded = ['ON\0', '{"a":1}\0\0', 'RUNNING'.padEnd(16, '\0'), '21.5'.padEnd(9, '\0'), '温度'.padEnd(5, '\0')];
+    await bench.send('sent', [...texts, ...padded, ...binary.map((hex) => Buffer.from(hex, 'hex'))]);
     await bench.drained('sent');
-    const rows = await db.sql('SELECT topic, payload FROM sent ORDER BY rowid LIMIT 8');
-    expect(rows).toEqual([...texts, 'ON', '{"a":1}'].map((text) => ['sent', text]));
+    const rows = await db.sql('SELECT topic, payload FROM sent ORDER BY rowid LIMIT 11');
+    expect(rows).toEqual([...texts, 'ON', '{"a":1}', 'RUNNING', '21.5', '温度'].map((text) => ['sent', text]));
     // Only SQLite keeps bytes in a column of text.
     const rest = await db.sql(
       `SELECT ${db.server ? 'payload' : `'\\x' || ${db.dialect.hex('payload')}`} FROM sent ORDER BY rowid`,
     );
-    expect(rest.slice(8)).toEqual(binary.map((hex) => [`\\x${hex}`]));
+    expect(rest.slice(11)).toEqual(binary.map((hex) => [`\\x${hex}`]));
   });
 
   it('stores the value that the device meant', async () => {
