@@ -32,6 +32,8 @@ export const RELEASES = [
   '08758f1a',
   'ade1d079',
   'c3a1efee',
+  '04f70c70',
+  'fdfc5710',
 ] as const;
 /** Those that have priorities, dead letters, acknowledged work and PostgreSQL (backlog.ts). */
 export const WITH_BACKLOG = RELEASES.slice(2);
