@@ -2,6 +2,7 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { Compiler } from '../../../src/features/rules/compiler.ts';
+import { Expressions } from '../../../src/features/rules/expression.ts';
 import { Changes } from '../../../src/features/rules/pace.ts';
 import type { RuleOptions } from '../../../src/features/rules/rules.ts';
 import { Transform } from '../../../src/features/rules/transform.ts';
@@ -115,6 +116,20 @@ it.each([
 
 it.each(['payload > 9 ? 5.5 : "six"', 'payload > 9 ? null : (payload > 5 ? 1 : "one")'])('%s is refused', (value) => {
   expect(() => ruleOf({ value })).toThrow(/branches/);
+});
+
+it.each([
+  ['payload > 9 ? 5.5 : 6', 'double'],
+  ['(payload > 9 ? 5.5 : 6) * 2.0', 'double'],
+  ['payload > 9 ? null : 6', 'int'],
+  ['payload > 9 ? "on" : null', 'string'],
+  ['payload > 9 ? payload : null', 'dyn'],
+])('a column learns that %s has the type %s', (source, type) => {
+  expect(new Expressions().compile(source)).toMatchObject({ type });
+});
+
+it('an int that has become a double is no text', () => {
+  expect(() => ruleOf({ value: '(payload > 9 ? 5.5 : 6) + "a"' })).toThrow(/no such overload/);
 });
 
 it.each(['Mon, 04 Jan 27 10:00:00 GMT', '04Jan2027 10:00:00 GMT'])('timestamp() reads %s', (text) => {

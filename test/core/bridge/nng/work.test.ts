@@ -161,6 +161,25 @@ test('equal messages get different job ids, under any rule and after a reload', 
   expect(one.seen.length).toBeGreaterThanOrEqual(7);
   expect([...new Set(one.seen)]).toEqual(one.seen.map(() => expect.stringMatching(/^[0-9a-z]+#a$/)));
 });
+test('a worker that leaves with a job counts as a crash, unless it has run for 30 s or the job has counted', async () => {
+  await start({ maxAttempts: 0 });
+  const crashes = (): number | undefined => bench.supervisor.get('req', 'w')?.crashes;
+  await (await worker()).crash();
+  expect(crashes()).toBe(0);
+  await queue('a');
+  for (let i = 0; i < 2; i++) {
+    const one = await worker();
+    await expect.poll(() => pass(100).then(() => one.seen)).toEqual(['a']);
+    await one.crash();
+    expect(crashes()).toBe(1);
+  }
+  const steady = await worker();
+  await pass(30_000);
+  await steady.reply('a');
+  await queue('b');
+  await steady.crash();
+  expect([steady.seen, crashes()]).toEqual([['a', 'b'], 1]);
+});
 test('a job keeps its id through crashes, a higher priority and the retry of its dead letter', async () => {
   const options = await start({ work: [WITH_ID] });
   await queue('a');

@@ -4,6 +4,7 @@ import { describe, expect, it } from 'vitest';
 import type { Facts } from '../../../../src/features/proxy/connect/facts.ts';
 import { chooseUpstream, isAllowed } from '../../../../src/features/proxy/connect/route.ts';
 import { compileTemplate } from '../../../../src/features/proxy/connect/template.ts';
+import { wouldRefuse } from '../../../../src/features/proxy/connect/verdict.ts';
 import type { ConditionOptions, FactName, ProxyOptions } from '../../../../src/features/proxy/proxy.ts';
 import { makeRules } from '../../../../src/features/proxy/rules.ts';
 import { load } from '../../../harness/config-files.ts';
@@ -15,6 +16,12 @@ function condition(field: FactName, op: ConditionOptions['op'], value: string): 
 const to = (upstream: string, ...match: ConditionOptions[]) => ({ match, upstream, split: [] });
 const rules = (fields: Partial<ProxyOptions>) => makeRules(proxyOptions(fields), {});
 const go = (fields: Partial<ProxyOptions>, client: Partial<Facts>) => chooseUpstream(rules(fields), facts(client));
+
+it.each([true, false])('a reload judges a client by the name in its certificate, if asked to: %s', (isAsked) => {
+  const made = rules({ useIdentityAsUsername: isAsked, routes: [to('a', condition('clientid', '==', 'c'))] });
+  const client = facts({ clientId: 'c', username: null, certCn: 'press' });
+  expect(wouldRefuse(made, client, (_, username) => username === 'press')).toBe(!isAsked);
+});
 
 describe('a route', () => {
   it('needs all of its conditions, and the first match decides', () => {
