@@ -67,6 +67,16 @@ test('a disabled account is allowed nothing, is audited as such, and is no chang
   expect((await site.call('POST', '/reload')).data).toMatchObject({ users_added: 0, users_removed: 0 });
 });
 
+test('a reload counts the users that it adds, removes and changes', async () => {
+  const site = new Site();
+  onTestFinished(() => site.remove());
+  const conf = (users: string): string => `listeners.tcp.bind = "127.0.0.1:0", auth.password { ${users} }`;
+  await site.start(conf('ann = one, bob = two, cy = three'));
+  expect(await site.reload(conf('ann = other, di = four, ed = five, flo = six'))).toMatchObject({
+    report: { usersAdded: 3, usersRemoved: 2, usersChanged: 1 },
+  });
+});
+
 test("the audit log has a viewer's refused change", async () => {
   const site = await started('', 'username = boss, password = boss-Pw, users.wall { role = viewer, password = looks }');
   expect((await site.call('DELETE', '/rules/r', undefined, 'wall:looks')).status).toBe(403);
