@@ -104,7 +104,7 @@ coverage: setup ## name the files of COVER=src with the most lines that the quic
 	@code=0; TEST_SUITES=$(quick) node_modules/.bin/vitest run $(TESTS) --reporter=dot --coverage --coverage.include='$(COVER)/**/*.ts' || code=$$?; \
 	node scripts/test/least-tested.mjs coverage/coverage-summary.json; exit $$code
 
-test-ci: setup peers build ## CI's tests: also the heavy ones and those with other programs; runs make peers, 20 minutes
+test-ci: setup peers build ## CI's tests: also the heavy ones and those with other programs; runs make peers, 25 minutes
 	@$(call vitest,quick medium gates,$(cached))
 
 # What CI runs after `make test`.
