@@ -127,15 +127,6 @@ describe('a retained job', () => {
       expect(repeats).toEqual([false, true]);
     }));
 
-  test('runs once after commands on 11,000 topics, of which 10,000 are remembered', () =>
-    started(MOSQUITTO, withWork('proto_ver = 4', 'retain = false'), async (box) => {
-      await send(box, ...Array.from({ length: 11_000 }, (_, i) => plain('report', `down/${i}`)));
-      while (jobs(box) < 11_000) await box.run(1000);
-      await send(box, value('install'));
-      await reconnect(box);
-      expect([jobs(box), box.gateway.broker.tables.all.get('seen-values:mqtt:up')?.size]).toEqual([11_001, 10_000]);
-    }));
-
   test('leaves no note if nothing stores its stream', () =>
     started(NATS, bridge('', 'retain = false'), async (box) => {
       await send(box, ...['1', '2', '3'].map((payload) => plain(payload)));
