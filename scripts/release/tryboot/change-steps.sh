@@ -313,9 +313,18 @@ break_second() {
   grep -q jobs /opt/site/workers/fahrenheit/current/worker.mts || failed "the broken version is not installed"
 }
 
+is_between_restarts() { [ "$(shown SubState $second)" = auto-restart ]; }
+
 go_back() {
   tidegate ctl wait --for 1m --timeout 5s 2>/tmp/said && failed "the update check has passed a broken release"
   holds "the update check names the cause" "$(cat /tmp/said)" 'keep crashing'
+  # The way back begins while the broken version waits for its next restart.
+  local pause=/run/systemd/system/$second.service.d/pause.conf
+  printf '[Service]\nRestartSec=1h\n' | install -D -m 0644 /dev/stdin "$pause"
+  systemctl daemon-reload
+  sleep 2
+  await is_between_restarts
+  rm "$pause"
   sh /srv/site/install-worker.sh --back fahrenheit || failed "--back"
   holds "the version before is back" "$(cat /opt/site/workers/fahrenheit/current/worker.mts)" 'version: 2'
   tidegate ctl wait --timeout 60s || failed "the gateway is not healthy after the way back"
