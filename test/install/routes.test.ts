@@ -58,9 +58,9 @@ async function doesTheMainJob(start: () => Promise<Ready>): Promise<void> {
   readings.onMessage((bytes, from, to) => {
     answers.send(Buffer.from('result/echo:'), bytes, from, to);
   });
-  const [out, back] = ready.nng.filter((url) => url.startsWith('ipc:'));
-  readings.dial(out);
-  answers.dial(back);
+  const urlOf = (name: string): string => ready.nng.find((url) => url.endsWith(`/${name}.ipc`)) ?? '';
+  readings.dial(urlOf('out'));
+  answers.dial(urlOf('in'));
   // Pub/sub keeps nothing for a peer that has not joined yet.
   const answered = async (): Promise<string | undefined> => {
     await client.publishAsync('sensor/kitchen', '21.5', { qos: 1 });
