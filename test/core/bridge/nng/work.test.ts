@@ -161,7 +161,7 @@ test('equal messages get different job ids, under any rule and after a reload', 
   expect(one.seen.length).toBeGreaterThanOrEqual(7);
   expect([...new Set(one.seen)]).toEqual(one.seen.map(() => expect.stringMatching(/^[0-9a-z]+#a$/)));
 });
-test('a worker that leaves with a job counts as a crash, unless it has run for 30 s or the job has counted', async () => {
+test('a worker that leaves with a job counts as a crash, unless it is 30 s old or that job has counted', async () => {
   await start({ maxAttempts: 0 });
   const crashes = (): number | undefined => bench.supervisor.get('req', 'w')?.crashes;
   await (await worker()).crash();
