@@ -1,5 +1,6 @@
 // Rules with `every` and `for`, and shifts, in a whole gateway. test/search/windows/held.ts adds the crashes.
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { givenTime } from '../../../src/core/mqtt/arrival-time.ts';
 import { ShiftCalendar } from '../../../src/features/rules/windows/shifts.ts';
 import { readRule, ruleDocument } from '../../../src/gateway/config/documents.ts';
 import type { Tree } from '../../../src/gateway/config/tree.ts';
@@ -116,6 +117,23 @@ describe('every', () => {
     await change(`${EVERY}, hold = 15s`);
     expect(new Set(await next(30))).toEqual(new Set(['out/a {"x":1}']));
     await restart('crash');
+    expect(await next(30)).toEqual([]);
+  });
+
+  it('does not renew the hold of a retained value from a clock that is ahead at a restart', async () => {
+    const { plant, next, restart, change } = await line(`${EVERY}, hold = 1m, enable = false`);
+    const box = plant.gateway.broker.attach({
+      clientId: 'box',
+      username: null,
+      kind: 'api',
+      bridge: null,
+      trusted: true,
+    });
+    box.publish('line/a/x', Buffer.from('1'), 0, 1, 1, true, null, 0, false, givenTime(plant.clock.now() + 86_400_000));
+    await change(`${EVERY}, hold = 1m`);
+    expect(new Set(await next(40))).toEqual(new Set(['out/a {"x":1}']));
+    await restart('stop');
+    await next(30);
     expect(await next(30)).toEqual([]);
   });
 

@@ -98,7 +98,7 @@ describe.skipIf(!hasMariadb)('a table (needs mariadb)', () => {
     expect(await beside('x'.repeat(longest + 1))).toEqual([]);
     expect(await beside('泵')).toEqual([]);
     await db.sql('DROP TABLE western');
-    await expect(beside('b')).rejects.toThrow('western');
+    await expect(beside('b')).rejects.toMatchObject({ fault: 'changed', message: expect.stringContaining('western') });
   });
 
   /** Lets a table with `ssl` fail three times, and returns how many handshakes the server saw broken off. */
