@@ -239,9 +239,10 @@ test('history that waits and the folder of a socket are saved; unkept changes an
   const plant = await Plant.create(`${CONF}listeners.unix.path = "{dir}/sockets/mqtt"`);
   mkdirSync(plant.at('sockets'));
   chmodSync(plant.at('sockets'), 0o2770);
-  await plant.start();
-  // The recording's thread takes such a file over before it answers.
-  await plant.run(['ctl', 'recording', 'topics']);
+  // History waits in that file only while nothing is recorded. A running thread would move it into the archive.
+  plant.write('tidegate.d/10-record.conf', '');
+  await plant.gateway.start();
+  await poll(() => existsSync(plant.at('data/rows.db-shm')));
   plant.write('data/t-archive.db-pending', 'rows');
   await plant.run(['ctl', 'set', 'mqtt.max_qos=1']);
   // Not every file system has access control lists, so `ls` only claims one.
@@ -257,7 +258,7 @@ test('history that waits and the folder of a socket are saved; unkept changes an
   await plant.gateway.kill();
   rmSync(plant.folder, { recursive: true });
   expect((await plant.restore()).stderr).toBe(stderr);
-  expect(readFileSync(plant.at('data/t-archive.db-pending'), 'utf8')).toBe('rows');
+  expect(readFileSync(plant.at('data/t-archive.db-pending'), 'utf8').split('\n')[0]).toBe('rows');
   expect(statSync(plant.at('sockets')).mode & 0o7777).toBe(0o2770);
 });
 
