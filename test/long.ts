@@ -72,7 +72,7 @@ export const LONG: readonly string[] = [
   'test/features/backup/{backup,faults,restore}.test.ts',
   'test/e2e/console-{controls,drops,phone,queues,truth,work}.test.ts',
   'test/e2e/overload.test.ts',
-  'test/features/tables/{interval,mysql,postgres,sqlite-readers}.test.ts',
+  'test/features/tables/{interval,mysql,sqlite-readers}.test.ts',
   'test/gateway/{config/nanomq-databases,dry-runs/cuts}.test.ts',
   'test/mistakes/troubleshooting.test.ts',
   'test/scripts/mutate.test.ts',
