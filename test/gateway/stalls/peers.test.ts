@@ -56,7 +56,7 @@ describe('min_peers', () => {
 });
 
 describe('a crash loop', () => {
-  test.for([0, 1])('is named at the fifth crash beside %i sound workers, until one has run for 30 s', async (sound) => {
+  test.for([0, 1])('is named at the fifth crash beside %i sound workers, until 30 calm seconds', async (sound) => {
     const bridge = await bridgeOf('req');
     const { rig, join, problems } = bridge;
     if (sound > 0) await join();
@@ -68,11 +68,9 @@ describe('a crash loop', () => {
       await crash(bridge, worker);
     }
     expect(problems()).toEqual([PHRASES.crashLoop]);
-    if (sound === 0) {
-      await rig.pass(100);
-      await join();
-    }
-    await rig.pass(25);
+    await rig.pass(20);
+    await join();
+    await rig.pass(4);
     expect(problems()).toEqual([PHRASES.crashLoop]);
     await rig.pass(6);
     expect([problems(), logOf(bridge)]).toEqual([[], ['UNWELL', 'WELL']]);
@@ -91,6 +89,21 @@ describe('a crash loop', () => {
       await bridge.rig.pass(pause);
     }
     expect(logOf(bridge)).toEqual([]);
+  });
+
+  test('is over for a periodic worker that has worked off a backlog in quick runs', async () => {
+    const bridge = await bridgeOf('req');
+    for (let run = 0; run < 6; run++) {
+      bridge.publish(3);
+      await crash(bridge, await bridge.join());
+    }
+    expect(bridge.problems()).toEqual([PHRASES.crashLoop]);
+    for (let run = 0; run < 4; run++) {
+      bridge.publish(1);
+      (await bridge.join()).reboot();
+      await bridge.rig.pass(10);
+    }
+    expect([bridge.problems(), logOf(bridge)]).toEqual([[], ['UNWELL', 'WELL']]);
   });
 
   test('is not an update of eight busy workers, one by one or all at once', async () => {
