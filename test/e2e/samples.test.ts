@@ -10,39 +10,6 @@ import { benchLimit } from '../harness/timing.ts';
 const SOON = { interval: 20 };
 const siteOf = (sample: string): Promise<SampleSite> => SampleSite.start(sampleText(`${sample}/tidegate.conf`));
 
-for (const { extension, needs, missing } of LANGUAGES)
-  describe.skipIf(missing)(`*.${extension} (${needs})`, () => {
-    test('the subscriber prints any message, and the publisher counts', async () => {
-      const site = await siteOf('pubsub');
-      const results = await site.watch('result/#');
-      const subscriber = site.run(`pubsub/subscriber.${extension}`);
-      site.run(`pubsub/publisher.${extension}`);
-      await expect.poll(() => site.gateway.gateway.bridges.get('pub', 'local')?.peers.length, SOON).toBe(1);
-      await site.client.publishAsync('sensor/empty', '');
-      await site.client.publishAsync('sensor/a4:c1/t', '#21.5');
-      await expect.poll(() => subscriber.lines, SOON).toEqual(['sensor/empty ', 'sensor/a4:c1/t #21.5']);
-      await expect
-        .poll(() => results[0], SOON)
-        .toEqual({ topic: 'result/count', text: expect.stringMatching(/^\d+$/) });
-      await site.burst('sensor/a', [...BAD_PAYLOADS, ...burstOf('1')]);
-      await expect.poll(() => subscriber.lines.slice(2 + BAD_PAYLOADS.length), SOON).toEqual(burstOf('sensor/a 1'));
-    });
-
-    test('the worker converts, and gives no result for a bad payload', async () => {
-      const site = await SampleSite.start(DRAFTS.worker.text);
-      const results = await site.watch('result/kitchen');
-      const payloads = ['25\r\n', '25\0', '25\n'.padEnd(100, '\0'), '\0', ...BAD_PAYLOADS, ...burstOf('100')];
-      await site.burst('sensor/kitchen', payloads);
-      site.run(`worker/worker.${extension}`);
-      await expect.poll(() => results.map(({ text }) => text), SOON).toEqual(['77', '77', '77', ...burstOf('212')]);
-      expect(site.gateway.gateway.bridges.get('req', 'worker')).toMatchObject({
-        rules: [{ forwarded: payloads.length }],
-        waiting: { spooled: 0 },
-        disconnects: 0,
-      });
-    });
-  });
-
 test.skipIf(!hasNanomsg())('the subscriber prints a message (needs the package nanomsg)', async () => {
   const site = await siteOf('pubsub');
   const subscriber = site.run('pubsub/subscriber-nanomsg.mjs');

@@ -10,7 +10,7 @@ import mqtt, { type MqttClient } from 'mqtt';
 import { onTestFinished } from 'vitest';
 import { tempFolder } from './folders.ts';
 import { type TestGateway, testGateway } from './gateway.ts';
-import { ON_NEWER_NNG } from './libnng.ts';
+import { nngOptions, ON_NEWER_NNG } from './libnng.ts';
 
 const ROOT = path.join(import.meta.dirname, '../..');
 const OWN_PYTHON = path.join(ROOT, '.python/bin/python');
@@ -75,7 +75,8 @@ export interface SampleProcess {
 export class SampleSite {
   readonly gateway: TestGateway;
   readonly client: MqttClient;
-  private readonly folder: string;
+  /** Takes the place of /tmp in addresses. */
+  readonly folder: string;
 
   /** Starts a gateway with this configuration, less its console, and connects a client. */
   static async start(conf: string): Promise<SampleSite> {
@@ -131,7 +132,8 @@ export class SampleSite {
     if (extension === '.py') return [PYTHON ?? 'python3', '-c', source];
     if (extension !== '.c') return typeScriptCommand(source);
     const program = path.join(mkdtempSync(`${this.folder}/`), 'sample');
-    execFileSync('gcc', ['-Wall', '-Werror', '-o', program, '-x', 'c', '-', '-lnng'], { input: source });
+    const words = ['-Wall', '-Werror', ...nngOptions(), '-o', program, '-x', 'c', '-', '-lnng'];
+    execFileSync('gcc', words, { input: source });
     return [program];
   }
 }

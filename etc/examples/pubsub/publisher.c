@@ -1,11 +1,16 @@
-/* Publishes a counter on result/count twice a second. For NNG 1.11: cc -o publisher publisher.c -lnng
+/* Publishes a counter on result/count twice a second. For NNG 1.11 or 2: cc -o publisher publisher.c -lnng
  * Configuration: pubsub/tidegate.conf */
 #include <nng/nng.h>
+#include <stdio.h>
+#if NNG_MAJOR_VERSION < 2
 #include <nng/protocol/pubsub0/pub.h>
 #include <nng/supplemental/util/platform.h>
-#include <stdio.h>
+#endif
 
 int main(void) {
+#if NNG_MAJOR_VERSION >= 2
+  nng_init(NULL);
+#endif
   nng_socket socket;
   int error = nng_pub0_open(&socket);
   if (error == 0) error = nng_dial(socket, "ipc:///tmp/tidegate-in.ipc", NULL, NNG_FLAG_NONBLOCK);

@@ -260,13 +260,13 @@ rebuild_plainly() {
 check_removal() {
   expect "no file of the site is left" "$(find /etc /opt/site /var/lib /run/tidegate -name '*tidegate*' -not -path '/var/lib/systemd/*' 2>/dev/null)" ""
   expect "nor a user or group" "$(grep tidegate /etc/passwd /etc/group)" ""
-  expect "nor a process" "$(grep -las 'worker[.]\(py\|mts\)' /proc/[0-9]*/cmdline)" ""
+  expect "nor a process" "$(grep -las 'worker[.]\(py\|mjs\)' /proc/[0-9]*/cmdline)" ""
 }
 
 second=tidegate-worker@fahrenheit
 others() { echo "$(shown MainPID) $(shown MainPID $worker) $(shown MainPID tidegate-worker@ticker)"; }
-# second_with SCRIPT edits the sample's TypeScript worker with sed.
-second_with() { fetch_folder && sed -i "$1" /srv/site/fahrenheit/worker.mts; }
+# second_with SCRIPT edits the sample's JavaScript worker with sed.
+second_with() { fetch_folder && sed -i "$1" /srv/site/fahrenheit/worker.mjs; }
 install_second() { sh /srv/site/install-worker.sh fahrenheit /srv/site/fahrenheit; }
 
 # A process that is no worker, in a third language.
@@ -302,7 +302,7 @@ refuse_second() {
   pid=$(shown MainPID $second)
   second_with 's/Number.parseFloat/Nmber.parseFloat/'
   ! install_second 2>/tmp/said || failed "a worker that fails on its job has passed"
-  holds "a TypeScript worker that fails on its job is refused" "$(cat /tmp/said)" 'Nmber is not defined'
+  holds "a JavaScript worker that fails on its job is refused" "$(cat /tmp/said)" 'Nmber is not defined'
   expect "and the old one keeps running" "$(shown MainPID $second)" "$pid"
 }
 
@@ -310,7 +310,7 @@ refuse_second() {
 break_second() {
   second_with 's/^await socket.serve.*/let jobs = 0;\n&\n  if (++jobs === 3) process.exit(1);/'
   install_second || true
-  grep -q jobs /opt/site/workers/fahrenheit/current/worker.mts || failed "the broken version is not installed"
+  grep -q jobs /opt/site/workers/fahrenheit/current/worker.mjs || failed "the broken version is not installed"
 }
 
 is_between_restarts() { [ "$(shown SubState $second)" = auto-restart ]; }
@@ -326,7 +326,7 @@ go_back() {
   await is_between_restarts
   rm "$pause"
   sh /srv/site/install-worker.sh --back fahrenheit || failed "--back"
-  holds "the version before is back" "$(cat /opt/site/workers/fahrenheit/current/worker.mts)" 'version: 2'
+  holds "the version before is back" "$(cat /opt/site/workers/fahrenheit/current/worker.mjs)" 'version: 2'
   tidegate ctl wait --timeout 60s || failed "the gateway is not healthy after the way back"
 }
 

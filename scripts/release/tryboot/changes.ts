@@ -145,7 +145,7 @@ async function severalWorkers(device: MqttClient, centre: MqttClient): Promise<v
   await onBox(box, 'install-worker.sh');
   await onBox(box, 'fahrenheit.conf', '../features/services.md');
   await box.run('add_ticker');
-  await bothHaveAll('with a Python and a TypeScript worker', 1);
+  await bothHaveAll('with a Python and a JavaScript worker', 1);
   await amidReadings(plant, () => box.run('update_second'));
   await amidReadings(plant, () => box.run('install_worker'));
   await amidReadings(plant, () => box.run('refuse_second'));

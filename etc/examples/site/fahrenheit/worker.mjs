@@ -1,4 +1,5 @@
 // A second worker for the site, which converts °C to °F. See docs/features/services.md.
+// It is JavaScript, because Node.js runs TypeScript by itself only from version 22.18 on.
 import { dial } from 'tidegate/nng';
 
 const socket = await dial('rep0', process.argv[2]);
