@@ -1,5 +1,5 @@
 // The User Property that says when a gateway took a message, for one that may arrive days later.
-import { type ArrivalTime, givenTime, LATEST_MS } from './arrival-time.ts';
+import { type ArrivalTime, EPOCH, LATEST_MS } from './arrival-time.ts';
 import type { Message } from './message.ts';
 import type { Properties } from './property.ts';
 
@@ -25,5 +25,5 @@ export function timeIn(properties: Properties | null): number | null {
  */
 export function ownTime({ properties, arrived }: Pick<Message, 'properties' | 'arrived'>): ArrivalTime | null {
   const timeMs = timeIn(properties);
-  return timeMs === null ? arrived : givenTime(timeMs);
+  return timeMs === null ? arrived : { boot: EPOCH, sinceMs: timeMs, local: arrived };
 }

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { Ledger } from '../../../src/core/base/flow/ledger.ts';
 import { Metrics } from '../../../src/core/base/metrics.ts';
 import { type ArrivalTime, givenTime, UNKNOWN_TIME } from '../../../src/core/mqtt/arrival-time.ts';
-import { withTime } from '../../../src/core/mqtt/time-property.ts';
+import { ownTime, withTime } from '../../../src/core/mqtt/time-property.ts';
 import type { Archive, Written } from '../../../src/features/recording/protocol.ts';
 import { Recorder } from '../../../src/features/recording/recorder.ts';
 import { openRoom, type Room, settled } from '../../core/broker/room.ts';
@@ -134,7 +134,7 @@ test('a message larger than the bound is recorded when nothing else waits', asyn
   await room.stop();
 });
 
-test('a message is recorded with its own time, unless that is unknown or cannot be right', async () => {
+test('a message is recorded with its time at this gateway, unless that is unknown or cannot be right', async () => {
   const { room, archive, recorder } = await place();
   const { broker, clock } = room;
   recorder.record(['#']);
@@ -145,8 +145,27 @@ test('a message is recorded with its own time, unless that is unknown or cannot 
   clock.advance(700);
   publish(input);
   publish(null, inputMs - 60_000);
-  for (const time of [null, UNKNOWN_TIME, givenTime(5), givenTime(inputMs + 60_000)]) publish(time);
+  for (const time of [null, UNKNOWN_TIME, givenTime(5), givenTime(inputMs), givenTime(inputMs + 60_000)]) publish(time);
   await recorder.stop(1000);
-  expect(archive.times.map((timeMs) => timeMs - inputMs)).toEqual([0, -60_000, 700, 700, 700, 700]);
+  expect(archive.times.map((timeMs) => timeMs - inputMs)).toEqual([0, 700, 700, 700, 700, 700, 700]);
+  await room.stop();
+});
+
+test.each([
+  ['joins its input', 700, 0],
+  ['joins its input for as long as that is kept', 59_999, 0],
+  ['gets its arrival once `keep` has passed its input', 60_000, 60_000],
+])('of a reading that a site has delivered late, the result %s', async (_, laterMs, expectedMs) => {
+  const { room, archive, recorder } = await place();
+  const { broker, clock } = room;
+  recorder.record(['#'], 60_000);
+  const client = broker.attach({ clientId: 'w', username: null, kind: 'api', bridge: null, trusted: true });
+  const [arrived, arrivedMs] = [broker.times.now(), clock.now()];
+  const properties = withTime(null, arrivedMs - 2 * 86_400_000);
+  client.publish('in', Buffer.of(1), 0, 1, 0, false, properties);
+  clock.advance(laterMs);
+  client.publish('out', Buffer.of(1), 0, 1, 0, false, null, 0, false, ownTime({ properties, arrived }));
+  await recorder.stop(1000);
+  expect(archive.times.map((timeMs) => timeMs - arrivedMs)).toEqual([0, expectedMs]);
   await room.stop();
 });

@@ -75,7 +75,7 @@ export class ArchiveWiring {
       archive.start();
       this.recorder ??= new Recorder({ ...this.parts, archive });
     }
-    this.recorder?.record(config.topics);
+    this.recorder?.record(config.topics, keepMs);
   }
 
   /** Starts sampling the console's metrics. */
