@@ -17,7 +17,7 @@ const PARTS: Readonly<Record<string, (local: Date) => number>> = {
   getSeconds: (local) => local.getUTCSeconds(),
 };
 /** The library does not let a function be replaced, so ours have this at the end of their names. */
-const OWN = 'InZone';
+export const IN_ZONE = 'InZone';
 /** A message may name the zone. */
 const MAX_ZONES = 64;
 
@@ -32,15 +32,16 @@ export function registerCalendar(environment: Environment): void {
     return new Date(time.getTime() + (sign === '+' ? offsetMs : -offsetMs));
   };
   for (const [name, partOf] of Object.entries(PARTS))
-    environment.registerFunction(`google.protobuf.Timestamp.${name}${OWN}(string): int`, (time: Date, zone: string) =>
-      BigInt(partOf(localOf(time, zone))),
+    environment.registerFunction(
+      `google.protobuf.Timestamp.${name}${IN_ZONE}(string): int`,
+      (time: Date, zone: string) => BigInt(partOf(localOf(time, zone))),
     );
-  environment.registerFunction(`google.protobuf.Timestamp.getDayOfYear${OWN}(): int`, (time: Date) =>
+  environment.registerFunction(`google.protobuf.Timestamp.getDayOfYear${IN_ZONE}(): int`, (time: Date) =>
     BigInt(PARTS.getDayOfYear(time)),
   );
 }
 
 /** The name under which a method with this many arguments is to be called. */
 export function calendarName(method: string, argumentCount: number): string {
-  return Object.hasOwn(PARTS, method) && (argumentCount > 0 || method === 'getDayOfYear') ? method + OWN : method;
+  return Object.hasOwn(PARTS, method) && (argumentCount > 0 || method === 'getDayOfYear') ? method + IN_ZONE : method;
 }

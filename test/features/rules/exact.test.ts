@@ -135,3 +135,11 @@ it('an int that has become a double is no text', () => {
 it.each(['Mon, 04 Jan 27 10:00:00 GMT', '04Jan2027 10:00:00 GMT'])('timestamp() reads %s', (text) => {
   expect(ruleOf({ value: 'millis(timestamp(payload))' }).run(text)).toBe(`${Date.UTC(2027, 0, 4, 10)}`);
 });
+
+it.each([
+  ['now.getHours(5)', '.getHours(int)'],
+  ['now.getDayOfYear(1, 2)', '.getDayOfYear(int, int)'],
+  ['qos.matches("a")', '.matches(string)'],
+])('the error for %s names the function as it is written', (source, name) => {
+  expect(new Expressions().compile(source)).toContain(name);
+});
