@@ -39,6 +39,8 @@ export interface DatabaseColumn {
   /** It has no type, and no value yet that would tell whether it holds numbers. */
   readonly isUndecided?: boolean;
   readonly isBoolean?: boolean;
+  /** It takes no JSON with \u0000 in a text, as PostgreSQL's jsonb. */
+  readonly refusesNul?: boolean;
   /** A serial whose sequence this user may not read. New rows may get lower numbers than rows that were copied in. */
   readonly mayLag?: boolean;
   /** With `mayLag`: how an operator gives that right. */

@@ -72,7 +72,7 @@ const KINDS: Readonly<Record<string, Omit<DatabaseColumn, 'name'>>> = {
   'character varying': { kind: 'text' },
   bytea: { kind: 'bytes' },
   json: { kind: 'json' },
-  jsonb: { kind: 'json' },
+  jsonb: { kind: 'json', refusesNul: true },
   'timestamp with time zone': { kind: 'time' },
   'timestamp without time zone': { kind: 'time' },
   date: { kind: 'date' },

@@ -33,6 +33,23 @@ describe.skipIf(noPostgres() !== null)('a table (needs postgresql)', () => {
     expect([relay.lost, await bench.reasons('parts'), bench.logged('TAB-REPEATS', 'parts')]).toEqual([1, [], []]);
   });
 
+  it('drops the NULs that close a text for jsonb, and keeps them for json', async () => {
+    const { bench, db } = rig;
+    await db.sql('CREATE TABLE padded (n int, doc jsonb, sent json)');
+    const set = 'n = "payload.n", doc = "payload", sent = "payload"';
+    await bench.use(tableConf('padded', db.keys(), set));
+    const texts = ['2020\0', '2020\0\0\0', '\0', 'a\\u0000', 'a\\\0', '"\0'];
+    await bench.send(
+      'padded',
+      texts.map((text, n) => JSON.stringify({ n, made: [text] })),
+    );
+    await bench.drained('padded');
+    const rows = await db.sql('SELECT doc::text, sent::text FROM padded ORDER BY n');
+    expect(rows.map((row) => row.map((json) => JSON.parse(String(json)).made[0]))).toEqual(
+      texts.map((text) => [text.replaceAll('\0', ''), text]),
+    );
+  });
+
   it('takes rows whose trigger satisfies a deferred key, also beside a row that is refused', async () => {
     const { bench, db } = rig;
     await db.sql(`CREATE TABLE known (n int PRIMARY KEY);
