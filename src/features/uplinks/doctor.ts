@@ -39,9 +39,9 @@ async function uplinksOf(client: CtlClient, { tree }: Loaded): Promise<ExistingU
   for (const row of (await client.call('GET /mqtt/bridges')).data) {
     const document = documentIn(row);
     const own = valueAt(tree, ['bridges', 'mqtt', row.name]);
-    // REST masks secrets, so ours stand in for them, unless they belong to another URL.
+    // REST masks secrets, so ours stand in for them, unless they belong to another URL. Then the masks stay.
     const withOurs = readMqttBridge(row.name, document, isTree(own) ? own : null);
-    const read = withOurs.ok ? withOurs : readMqttBridge(row.name, document, null);
+    const read = withOurs.ok ? withOurs : readMqttBridge(row.name, document, document);
     if (!read.ok) throw new Error(read.problems[0].message);
     const remote = row.remote && { ...row.remote, connectedAt: row.remote.connected_at, window: windowIn(row) };
     const uplink = existingUplink(mqttBridgeOptions(read.value), { ...row, clientId: row.effective_clientid, remote });

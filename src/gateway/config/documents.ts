@@ -2,6 +2,7 @@
 // file. Pure. A document is a bridge's block; a bare number has the key's unit, as in a file, and "***" leaves a secret
 // unchanged.
 
+import { hasMaskedUrl } from '../../core/base/net/url.ts';
 import { buildRule } from '../../features/rules/keys/build.ts';
 import type { RuleConfig } from '../../features/rules/keys/config.ts';
 import { RULE } from '../../features/rules/keys/schema.ts';
@@ -200,14 +201,15 @@ export function toNode(value: TreeValue, path: string, depth: number, sink: Sink
 
 /** Replaces masks with the current secrets: "***" itself, and a URL with it in place of a password or token. */
 function keepSecrets(node: Node, key: Key<unknown>, current: TreeValue | undefined, path: string, sink: Sink): Node {
-  if (key.inside?.kind === 'list' && node.kind === 'list' && isList(current)) {
+  const items = isList(current) ? current : [];
+  if (key.inside?.kind === 'list' && node.kind === 'list') {
     const { item } = key.inside;
     // Items may have moved. Of two with the same mask, each keeps its own.
-    const itemOf = (one: Node, i: number): Node => unmasked(one, item, [current[i], ...current], `${path}[${i}]`, sink);
+    const itemOf = (one: Node, i: number): Node => unmasked(one, item, [items[i], ...items], `${path}[${i}]`, sink);
     return { ...node, items: node.items.map(itemOf) };
   }
   // One URL may stand for a list of them.
-  if (key.inside?.kind === 'list' && isList(current)) return unmasked(node, key.inside.item, current, path, sink);
+  if (key.inside?.kind === 'list') return unmasked(node, key.inside.item, items, path, sink);
   if (node.kind === 'scalar') return unmasked(node, key, [current], path, sink);
   if (node.kind !== 'block' || key.inside?.kind !== 'fields') return node;
   const known = key.inside.fields;
@@ -230,8 +232,8 @@ function unmasked(node: Node, key: Key<unknown>, current: readonly unknown[], pa
     key.show(text, true) === node.value || (key.doc.secret === true && node.value === '***');
   const secret = texts.find(isMaskOf);
   if (secret !== undefined) return textNode(secret, node.at);
-  if (texts.some((text) => key.show(text, true) !== text) && key.show(node.value, true) === node.value)
-    sink.problem(node.at, path, '*** is a masked secret; a changed URL needs its secret again');
+  if (hasMaskedUrl(node.value) || (key.doc.secret === true && node.value === '***'))
+    sink.problem(node.at, path, '*** is a masked secret; a new bridge or a changed URL needs its secret again');
   return node;
 }
 

@@ -1,6 +1,6 @@
 // Loop detection for NNG bridges. Finds a rule whose messages leave over another bridge as frames that the rule would
 // take again. Only warns, because a relay between two processes looks the same. A message never goes back through a
-// bridge of the same name, so those cannot loop.
+// bridge of the same name, so those cannot loop. NanoMQ does relay between them, so its files get the opposite advice.
 import { tagBytes } from '../../core/base/text/frame-tag.ts';
 import type {
   ForwardRuleConfig,
@@ -23,8 +23,10 @@ export function warnLoops(nng: NngConfig, sink: Sink): void {
   for (const sub of all) {
     for (const pub of all) {
       if (!('subscription' in sub) || !('forwards' in pub)) continue;
-      if (!sub.enable || !pub.enable || !canCircle(pub, sub)) continue;
-      if (sub.subscription.length * pub.forwards.length > MAX_PAIRS) continue;
+      if (!sub.enable || !pub.enable || sub.subscription.length * pub.forwards.length > MAX_PAIRS) continue;
+      const mayBeRelay = sink.isNanomq && sub.type === 'sub' && pub.type === 'pub' && !areConnected(pub, sub);
+      if (mayBeRelay && pub.name === sub.name) warnUnrelayed(pub, sub, sink);
+      if (mayBeRelay || !canCircle(pub, sub)) continue;
       for (const rule of sub.subscription) {
         const forward = pub.forwards.find((candidate) => comesBack(rule, candidate));
         if (!rule.enable || forward === undefined) continue;
@@ -38,18 +40,33 @@ export function warnLoops(nng: NngConfig, sink: Sink): void {
   }
 }
 
+function warnUnrelayed(pub: NngPubConfig, sub: NngSubConfig, sink: Sink): void {
+  const rule = sub.subscription.find((one) => one.enable && pub.forwards.some((forward) => takes(forward, one)));
+  if (rule === undefined) return;
+  const message =
+    `NanoMQ relays what this rule publishes to bridges.nng.pub.${pub.name}; ` +
+    'here a message never leaves through a bridge of the same name. To relay it, rename one of the two';
+  sink.warn(rule.source, `bridges.nng.sub.${sub.name}`, message);
+}
+
 /** The peer of a pair answers on that pair, so a pair is in a loop only if one bridge listens where the other dials. */
 function canCircle(pub: NngPubConfig | NngPairConfig, sub: NngSubConfig | NngPairConfig): boolean {
   if (pub.name === sub.name) return false;
-  if (pub.type !== 'pair' && sub.type !== 'pair') return true;
+  return (pub.type !== 'pair' && sub.type !== 'pair') || areConnected(pub, sub);
+}
+
+function areConnected(pub: NngPubConfig | NngPairConfig, sub: NngSubConfig | NngPairConfig): boolean {
   if (pub.mode === sub.mode) return false;
   const points = new Set(pub.urls.map(meetingPoint));
   return sub.urls.some((url) => points.has(meetingPoint(url)));
 }
 
+function takes(forward: ForwardRuleConfig, rule: SubscriptionRule): boolean {
+  return forward.enable && forward.from !== 'mqtt' && filtersMeet(publishedTo(rule), forward.localTopic);
+}
+
 function comesBack(rule: SubscriptionRule, forward: ForwardRuleConfig): boolean {
-  if (!forward.enable || forward.from === 'mqtt') return false;
-  if (!filtersMeet(publishedTo(rule), forward.localTopic)) return false;
+  if (!takes(forward, rule)) return false;
   // A bare payload is unlikely to begin with the topic or tag that the rule needs.
   if (forward.frame === 'payload' && rule.frame !== 'payload') return false;
   const taken = frameStart(rule, ruleStart(rule.remoteTopic, rule.nngDelimiter).prefix);

@@ -17,6 +17,8 @@ const MAX_NAMED = 20;
 
 /** Collects the problems and warnings of one read. */
 export class Sink {
+  /** The file was written for NanoMQ. */
+  isNanomq = false;
   readonly problems: Problem[] = [];
   readonly warnings: Problem[] = [];
   /** Whether the environment sets this variable. */

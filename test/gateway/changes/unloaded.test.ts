@@ -99,11 +99,13 @@ test('a key does not bring back an admin whom a reload has removed before its ro
   }
 });
 
-test('a change is not kept if the next start could not load it together with the edit', async () => {
+test('a change that the next start could not load together with the edit is made, but not kept', async () => {
   const { site, call } = await given(`${BASE}rules.second { from = e, to = f }`);
   site.write('site.conf', BASE);
   const refusal = await call('POST', '/config?keep=true', { values: { 'rules.second.to': 'g' } });
   expect(JSON.stringify(refusal)).toContain('does not fit the edits of the files');
+  const unkept = await call('POST', '/config', { values: { 'rules.second.to': 'g' } });
+  expect(unkept).toMatchObject({ code: 0, data: { warnings: expect.arrayContaining([PHRASES.unloadedErrors]) } });
 });
 
 test('a reload warns of each edit that a kept key overrides, and only once of the same edit', async () => {

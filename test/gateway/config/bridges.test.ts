@@ -385,8 +385,8 @@ describe('documents of bridges', () => {
       masked: { password: '***' },
     });
     expect(readMqttBridge('up', { server: 'mqtt://h', password: '***' }, null)).toMatchObject({
-      ok: true,
-      value: { password: '***' },
+      ok: false,
+      problems: [{ pointer: '/password' }],
     });
   });
 
@@ -403,5 +403,26 @@ describe('documents of bridges', () => {
       ok: false,
       problems: [{ pointer: '/local_topic' }],
     });
+  });
+});
+
+describe('a relay in a file for NanoMQ', () => {
+  const advice = (subName: string, subPort = 9901, forward = 'local_topic = "a/#"'): string[] =>
+    warnings(
+      `system.parallel = 0
+      bridges.nng.pub.p { enable = true, pub_url = "tcp://127.0.0.1:9900", forwards = [{ ${forward} }] }
+      bridges.nng.sub.${subName} { enable = true, mode = dial, sub_url = "tcp://127.0.0.1:${subPort}"
+        subscription = [{ remote_topic = "a/", local_topic = "a/x" }] }`,
+    ).filter((text) => text.includes('same name'));
+
+  test('is named if its bridges have one name, so that nothing is relayed', () => {
+    expect(advice('p')).toEqual([expect.stringContaining('rename one of the two')]);
+    for (const forward of ['local_topic = "b/#"', 'local_topic = "a/#", from = mqtt'])
+      expect(advice('p', 9901, forward)).toEqual([]);
+  });
+
+  test('is accepted with two names, unless the bridges are connected to each other', () => {
+    expect(advice('s')).toEqual([]);
+    expect(advice('s', 9900)).toEqual([expect.stringContaining('could come back in a loop')]);
   });
 });

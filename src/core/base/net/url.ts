@@ -28,6 +28,11 @@ export function maskPath(url: string): string {
   return url.replace(/^([^/]*\/\/[^/?]*)\/[^?]+/, '$1/***');
 }
 
+/** Whether a text has a URL in which maskUrl() or maskPath() has hidden something. */
+export function hasMaskedUrl(text: string): boolean {
+  return /[:/]\*{3}@/.test(text) || (text.includes('://') && /[:/?&=]\*{3}(?![^?&,"\s\]])/.test(text));
+}
+
 /** For display: without user, password and query. Throws if it is not a URL. */
 export function shownUrl(url: string): string {
   const { protocol, host, pathname } = new URL(url);

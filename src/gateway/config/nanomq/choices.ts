@@ -24,6 +24,7 @@ export const NANOMQ_CHOICES: readonly string[] = [
   'A QoS 2 message that is sent twice is delivered once.',
   'A client whose subscriptions overlap gets one copy of a message.',
   'Access is refused if acl_req does not respond or a source cannot be read.',
+  'A message from an NNG sub bridge is not relayed to a pub bridge of the same name; check names such a pair.',
   'Writes to topics below $SYS are refused.',
   'Versions below TLS 1.2 are not supported, and RSA key exchange and CBC are off unless ciphers enables them.',
   'WebSocket listeners accept only pages from the same host; origins = ["*"] accepts any.',

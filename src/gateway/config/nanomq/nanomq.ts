@@ -40,6 +40,7 @@ export function adaptNanomq(given: BlockNode, sink: Sink, defaults = false): Blo
   tree = withoutDisabledRequests(withNanomqListeners(withInformationKeys(tree), sink), sink);
   refusePkcs11(tree, sink);
   if (!defaults && !isNanomq) return tree;
+  sink.isNanomq = true;
   tree = withoutBareWss(withoutBareWills(withoutBareTls(tree, sink), sink), sink);
   warnOfDifferences(tree, sink);
   return withDefaults(withNanomqAuth(tree, sink), sink, defaults);

@@ -3,6 +3,7 @@
 // never shown.
 
 import * as v from 'valibot';
+import { hasMaskedUrl } from '../../../core/base/net/url.ts';
 import { PHRASES } from '../../../core/base/text/phrases.ts';
 import type { Json, JsonObject } from '../admin.ts';
 import { changed, done, isObject } from '../http/answer.ts';
@@ -23,7 +24,7 @@ import {
   TEXT,
   type TypeOf,
 } from '../http/schema.ts';
-import { RELOAD_REPORT, UNSUPPORTED } from './configuration.ts';
+import { MASK, RELOAD_REPORT, UNSUPPORTED } from './configuration.ts';
 import { CHANGE_QUERY, caution, cautionOf, TRIAL_QUERY } from './keeping.ts';
 
 /** Maximum keys per call, and characters per value. */
@@ -31,13 +32,11 @@ const MAX_KEYS = 256;
 const MAX_VALUE = 8192;
 /** A path of keys as `--set` takes it. */
 const KEY = /^[A-Za-z0-9_-]{1,64}(\.[A-Za-z0-9_-]{1,64}){0,11}$/;
-/** A secret, or a URL with credentials, as GET /config shows it. */
-const MASKED = /^\*{3}$|[:/]\*{3}@/;
 
 const VALUE = v.pipe(
   SCALAR,
   v.check((value) => String(value).length <= MAX_VALUE, `at most ${MAX_VALUE} characters`),
-  v.check((value) => !MASKED.test(String(value)), PHRASES.realSecret),
+  v.check((value) => value !== MASK && !hasMaskedUrl(String(value)), PHRASES.realSecret),
 );
 
 /** As a Map, in which "constructor" is a key like any other. */
