@@ -38,13 +38,13 @@ describe('a retained job', () => {
   describe.each(CASES.map(([name, make, keys, rule]) => ({ name, make, keys, rule })))(
     'at $name, with $keys and the rule $rule',
     ({ make, keys, rule }) => {
-      test.each([true, false])('runs once through reconnects, with or without a session (store: %s)', (stores) =>
+      test.each([true, false])('runs once through reconnects in a kept session (store: %s)', (stores) =>
         started(
           make,
           withWork(keys, rule),
           async (box) => {
             await send(box, value('install'));
-            for (const endsSession of [false, true]) await reconnect(box, endsSession);
+            for (let round = 0; round < 2; round++) await reconnect(box);
             if (stores) await box.restart();
             await box.run(2000);
             expect([jobs(box), box.got.length]).toEqual([1, stores ? 4 : 3]);
@@ -79,6 +79,26 @@ describe('a retained job', () => {
   );
 
   test.each([
+    ['a clean session', 'clean_start = true', 1, false],
+    ['a session that has ended', '', 1, true],
+    ['QoS 0', '', 0, false],
+  ] as const)('runs when the centre sets it again during an outage, with %s', (_name, keys, qos, endsSession) =>
+    started(MOSQUITTO, withWork(keys, 'retain = false'), async (box) => {
+      await send(box, value('open'));
+      await outage(box, () => box.remote.publish({ ...value('open'), qos }), endsSession, 4000);
+      expect(jobs(box)).toBe(2);
+    }),
+  );
+
+  test('is new to the subscribers of another local topic', () =>
+    started(MOSQUITTO, withWork('', 'retain = false, local_topic = "down/old"'), async (box) => {
+      await send(box, value('install'));
+      await box.restart(withWork('', 'retain = false, local_topic = "down/new"'));
+      await box.run(2000);
+      expect(jobs(box)).toBe(2);
+    }));
+
+  test.each([
     ['the centre', (box: Box) => box.remote.publish(value(''))],
     ['a device', (box: Box) => box.publish(value(''))],
   ])('that %s has cleared runs again when it is set again', (_name, clear) =>
@@ -95,7 +115,7 @@ describe('a retained job', () => {
   test('of each remote topic runs once, if they share a local topic', () =>
     started(NATS, withWork('', 'retain = false, local_topic = "down/all"'), async (box) => {
       await send(box, value('install', 'down/a'));
-      await outage(box, () => box.remote.publish(value('install', 'down/b')), true, 4000);
+      await outage(box, () => box.remote.publish(value('install', 'down/b')), false, 4000);
       await reconnect(box);
       expect(jobs(box)).toBe(2);
     }));
@@ -250,6 +270,18 @@ describe('a bridge that was switched off', () => {
       expect(box.values).toEqual({ box: right, centre: right });
     }),
   );
+
+  test('does not take a value of the centre that is stored after the stop for its own', () =>
+    started(MOSQUITTO, BOTH, async (box) => {
+      await off(box);
+      const source = { clientId: 'up', username: null, kind: 'bridge', bridge: 'mqtt:up', trusted: true } as const;
+      box.gateway.broker.attach(source).publish('down/pump', Buffer.from('old'), 0, 3, 1, true, null);
+      box.remote.sessions.clear();
+      box.remote.publish(value('new', 'down/pump'));
+      await on(box);
+      await box.run(5000);
+      expect(box.values).toEqual({ box: ['down/pump new'], centre: ['down/pump new'] });
+    }));
 
   test('notes nothing unless a rule with stored sends to a tree that it reads', () =>
     started(MOSQUITTO, BOTH, async (box) => {
