@@ -2,8 +2,10 @@
 // Certificate fields in a TLS-terminating proxy, as used in identities, routes and log lines, compared with openssl.
 // Skipped without openssl.
 import { execFileSync } from 'node:child_process';
+import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
+import { connect as connectTls } from 'node:tls';
 import { connectAsync, type MqttClient } from 'mqtt';
 import { afterEach, describe, expect, it } from 'vitest';
 import { Authority, hasOpenssl, type KeyPair } from '../harness/certificates.ts';
@@ -173,4 +175,13 @@ describe.skipIf(!hasOpenssl())('the certificate of a client', () => {
     await expect(direct).rejects.toThrow();
     await expect.poll(() => rejected('proxy-header')).toBe(1);
   });
+});
+
+it.skipIf(!hasOpenssl())('a device that shares no cipher with the proxy is logged with a hint', async () => {
+  const { made, port } = await proxy(authority(), '');
+  const modem = { maxVersion: 'TLSv1.2', ciphers: 'AES256-SHA', rejectUnauthorized: false } as const;
+  await once(connectTls({ host: '127.0.0.1', port, ...modem }), 'error');
+  await expect
+    .poll(() => made.messages.find(({ id, level }) => id === 'PXY-REFUSED' && level === 'warn')?.fields)
+    .toMatchObject({ reason: 'tls-no-shared-cipher', hint: expect.stringContaining('ciphers') });
 });

@@ -206,7 +206,7 @@ export class Entrance implements ProxyHome {
       { ...options, host, port },
       {
         accept: (connection) => this.accept(connection),
-        reject: (reason, remote, certificate, hint) => this.rejected(reason, remote, certificate && hint),
+        reject: (reason, remote, _certificate, hint) => this.rejected(reason, remote, hint),
         admit: (remoteAddress, handshake) => this.admit(remoteAddress, handshake),
         maxConnections: options.maxConnections,
         occupancy: this.occupancy,

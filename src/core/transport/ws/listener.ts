@@ -156,7 +156,7 @@ class WsListener implements Listener {
     const query = url.indexOf('?');
     const asked = query < 0 ? url : url.slice(0, query);
     const { path, paths = [path] } = this.options;
-    return paths === null || paths.includes(asked);
+    return paths === null || paths.some((one) => asked === one || asked === `${one}/`);
   }
 
   private pathHint(): string {

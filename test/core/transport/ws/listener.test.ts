@@ -195,11 +195,18 @@ describe('listenWs', () => {
     (await door.next()).destroy();
   });
 
+  it.each(['/mqtt/', '/mqtt/?token=1'])('accepts the path %s', async (path) => {
+    const door = new Door();
+    const made = await client(await listen(door), request({ path }));
+    expect((await made.answer())?.status).toBe(101);
+    (await door.next()).destroy();
+  });
+
   it.each<[string, string, number, string]>([
     ['a wrong subprotocol', request({ protocol: 'foo' }), 400, 'ws-subprotocol'],
     ['no subprotocol', request({ protocol: null }), 400, 'ws-subprotocol'],
     ['a wrong path', request({ path: '/other' }), 404, 'ws-path'],
-    ['a longer path', request({ path: '/mqtt/' }), 404, 'ws-path'],
+    ['a longer path', request({ path: '/mqtt/x' }), 404, 'ws-path'],
     ['a plain GET', 'GET /mqtt HTTP/1.1\r\nHost: x\r\n\r\n', 426, 'ws-upgrade'],
     ['a plain GET of another path', 'GET / HTTP/1.1\r\nHost: x\r\n\r\n', 404, 'ws-path'],
     ['a POST with a body', 'POST /mqtt HTTP/1.1\r\nHost: x\r\nContent-Length: 5\r\n\r\nhello', 426, 'ws-upgrade'],
