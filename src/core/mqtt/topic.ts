@@ -1,7 +1,7 @@
 // Topic Names and Topic Filters: validation, levels, shared subscriptions and matching. See MQTT 5.0 sections 4.7 and
 // 4.8.2, 3.1.1 section 4.7. Works on strings, never throws. U+0000 and unpaired surrogates are refused. Other control
 // characters are accepted ([MQTT-1.5.4-2] forbids only U+0000), because a client that resends the message on every
-// reconnect would otherwise fail forever.
+// reconnect would otherwise fail forever. A subscriber that does not expect them gets the harmless() form.
 
 /** Longest Topic Name or Topic Filter in UTF-8 bytes [MQTT-4.7.3-3]. */
 export const TOPIC_MAX_BYTES = 65_535;
@@ -9,6 +9,9 @@ export const TOPIC_MAX_BYTES = 65_535;
 const SHARE_PREFIX = '$share/';
 /** Prefix of a filter limited to one subscriber, if enabled in the configuration. */
 export const EXCLUSIVE_PREFIX = '$exclusive/';
+
+/** A receiver may hang up on a control character or a noncharacter [MQTT 5.0, 1.5.4], and mosquitto does. */
+const DISCOURAGED = /[\p{Cc}\p{Noncharacter_Code_Point}]/gu;
 
 const HASH = 0x23;
 const PLUS = 0x2b;
@@ -142,4 +145,23 @@ export function captures(filter: string, topic: string): (string | null)[] {
     else if (level === '#') found.push(i < given.length ? given.slice(i).join('/') : null);
   }
   return found;
+}
+
+/** Whether the text has no character on which a receiver may hang up. */
+export function isHarmless(text: string): boolean {
+  return text.search(DISCOURAGED) < 0;
+}
+
+/** The text with "_" for each character on which a receiver may hang up. */
+export function harmless(text: string): string {
+  return text.replace(DISCOURAGED, '_');
+}
+
+/** Whether a client expects a topic that is not harmless: one of its filters for it is not either. O(filters). */
+export function isExpected(topic: string, topicFilters: Iterable<string>): boolean {
+  for (const written of topicFilters) {
+    const filter = written.startsWith(EXCLUSIVE_PREFIX) ? written.slice(EXCLUSIVE_PREFIX.length) : written;
+    if (!isHarmless(filter) && matches(sharedFilter(filter), topic)) return true;
+  }
+  return false;
 }

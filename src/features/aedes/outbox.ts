@@ -130,7 +130,8 @@ export class SharedOutbox {
   private packetOf({ packetId, qos, retain, released, body }: SentMessage, dup: boolean): Buffer | null {
     const { core, session, front } = this.parts;
     if (body !== null && session.mayReceive(body.topic) && (dup || session.qosOf(body.topic) >= 0)) {
-      const packet = encodePublish(session.version, { ...body, qos, retain, dup, packetId, properties: null });
+      const topic = session.nameOf(body.topic);
+      const packet = encodePublish(session.version, { ...body, topic, qos, retain, dup, packetId, properties: null });
       core.delivery.sent++;
       core.delivery.sentBytes += packet.length;
       session.messagesOut++;

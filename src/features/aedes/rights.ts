@@ -228,6 +228,9 @@ export class AedesRights {
     }
     // A queued message keeps the QoS that it was queued with: at QoS 0, no acknowledgement would ever remove it.
     if (packet.retain && qos >= 0 && packet.qos > qos) packet.qos = qos === 0 ? 0 : 1;
-    return packet;
+    const topic = session.nameOf(packet.topic);
+    if (topic === packet.topic) return packet;
+    // A live packet is shared by all receivers. One from the stored queue is a copy, and aedes sends that very object.
+    return 'writeCallback' in packet ? Object.assign(packet, { topic }) : { ...packet, topic };
   }
 }

@@ -3,11 +3,12 @@
 
 import type { Identity } from '../../core/auth/auth.ts';
 import type { DropCause, Drops } from '../../core/base/drops.ts';
+import type { Log } from '../../core/base/log/log.ts';
 import type { DeliveryStats, OutboxLimits, Receiver, Target } from '../../core/broker/delivery/delivery.ts';
 import { originOf, sameArrival } from '../../core/broker/session/origin.ts';
 import type { Origin, Publication } from '../../core/mqtt/message.ts';
 import type { Qos, SubscriptionRequest, Version } from '../../core/mqtt/packet.ts';
-import { matches } from '../../core/mqtt/topic.ts';
+import { harmless, isExpected, isHarmless, matches } from '../../core/mqtt/topic.ts';
 import type { Front } from './front.ts';
 import type { EngineClient, EnginePacket } from './parts.ts';
 
@@ -22,6 +23,7 @@ export interface AedesSessionParts {
   readonly fresh: (publication: Publication) => EnginePacket;
   /** Registers the session as a QoS 1 or 2 receiver; delivery follows once the message is stored. */
   readonly later: (session: AedesSession, qos: Qos) => void;
+  readonly log: Log;
   readonly onTrouble: (session: AedesSession, reason: 'queue-full' | 'slow') => void;
 }
 
@@ -101,6 +103,13 @@ export class AedesSession implements Receiver {
     for (const subscription of this.subscriptions.values())
       if (subscription.qos > qos && matches(subscription.topicFilter, topic)) qos = subscription.qos;
     return qos;
+  }
+
+  /** The name under which the client gets a topic. */
+  nameOf(topic: string): string {
+    if (isHarmless(topic) || isExpected(topic, this.subscriptions.keys())) return topic;
+    this.parts.log('warn', 'SES-RENAMED', { clientId: this.clientId, topic });
+    return harmless(topic);
   }
 
   deliver(publication: Publication, target: Target): void {

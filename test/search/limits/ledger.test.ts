@@ -149,6 +149,7 @@ test.each(RETAINED)('retained messages %s are counted and released', (_, count, 
         targets: [],
         groups: [],
         guarded: false,
+        isHarmless: true,
         count: { messages: 0, bytes: 0, largestBytes: 0, keeping: false, keep: () => {} },
       });
     }

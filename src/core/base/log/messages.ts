@@ -53,6 +53,7 @@ export const MESSAGES = {
     'or discard the session and its messages with `tidegate ctl kick CLIENTID --session` and reload',
   'SES-EXPIRED': 'session ended',
   'SES-QUEUE-FULL': 'session queue is full; messages are dropped',
+  'SES-RENAMED': 'a topic has a control character, on which clients may hang up; this client gets _ in its place',
   'SES-WILL': 'will published',
   'SES-DELAYED-DENIED': 'a delayed message is not published: its publisher no longer has the right',
   'CLI-AUTO-SUBSCRIBE': 'an automatic subscription was refused',
@@ -167,6 +168,7 @@ export const STRANGERS: ReadonlySet<MsgId> = new Set<MsgId>([
   'NNG-ANSWERING',
   'NNG-REFUSED',
   'SES-QUEUE-FULL',
+  'SES-RENAMED',
   'CLI-SLOW',
 ]);
 
@@ -183,6 +185,7 @@ export const REPEATED: ReadonlySet<MsgId> = new Set<MsgId>([
   'NNG-REFUSED',
   'NNG-UNMATCHED',
   'NNG-PEER-LIMIT',
+  'SES-RENAMED',
 ]);
 
 /** Logged regardless of level, because scripts and supervisors wait for them. */

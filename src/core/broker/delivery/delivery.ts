@@ -206,6 +206,8 @@ export interface Peer {
   readonly alter?: Alter | null;
   /** Optional hook called after a message is first written. */
   readonly sent?: Sent | null;
+  /** The name under which it gets a topic that is not harmless, both without `mount`; absent = unchanged. */
+  readonly rename?: (topic: string) => string;
 }
 
 /** Retained messages still to be sent to a new subscription. Pulled on demand, so any number is cheap. */

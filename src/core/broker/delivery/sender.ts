@@ -13,6 +13,7 @@ import type { Qos, Version } from '../../mqtt/packet.ts';
 import { PUBLISH, PUBREL } from '../../mqtt/packet-type.ts';
 import type { Properties } from '../../mqtt/property.ts';
 import { SUCCESS } from '../../mqtt/reason.ts';
+import { isHarmless } from '../../mqtt/topic.ts';
 import { AliasTable } from './alias.ts';
 import type { Peer, Target } from './delivery.ts';
 import type { Tally } from './tally.ts';
@@ -26,6 +27,7 @@ export class Sender {
   private readonly tally: Tally;
   private readonly aliases: AliasTable | null;
   private readonly version: Version;
+  private readonly rename: Peer['rename'];
   /** Both are created lazily: most clients only get verbatim packets. */
   private parts: PublishParts | null = null;
   private stored: Publication | null = null;
@@ -37,6 +39,7 @@ export class Sender {
     this.writer = peer.writer;
     this.connection = peer.connection;
     this.version = peer.version;
+    this.rename = peer.rename;
     this.five = peer.version === 5;
     this.maximumPacketSize = peer.maximumPacketSize;
     this.clock = clock;
@@ -68,6 +71,7 @@ export class Sender {
   /** Appends a run of QoS 0 packets verbatim; returns false if they must be encoded individually. */
   run(publication: Publication, target: Target, start: number, end: number, count: number, longest: number): boolean {
     if (
+      !publication.hasHarmlessTopic ||
       this.five !== (publication.wireVersion === 5) ||
       target.subscriptionIdentifiers !== null ||
       this.aliases !== null ||
@@ -92,6 +96,7 @@ export class Sender {
     const start = publication.packetStart;
     if (
       start < 0 ||
+      !publication.hasHarmlessTopic ||
       publication.qos !== qos ||
       this.five !== (publication.wireVersion === 5) ||
       identifiers !== null ||
@@ -145,11 +150,15 @@ export class Sender {
     let alias = 0;
     parts.topic = publication.topic;
     parts.topicUtf8 = publication.topicUtf8;
+    if (!publication.hasHarmlessTopic && this.rename !== undefined && !isHarmless(parts.topic)) {
+      parts.topic = this.rename(parts.topic);
+      parts.topicUtf8 = null;
+    }
     if (this.aliases !== null) {
-      alias = this.aliases.find(publication.topic);
+      alias = this.aliases.find(parts.topic);
       parts.topicUtf8 = null;
       if (alias > 0) parts.topic = '';
-      else alias = this.aliases.nextFree(publication.topic);
+      else alias = this.aliases.nextFree(parts.topic);
     }
     parts.qos = qos;
     parts.topicBytes = parts.topicUtf8 === null ? Buffer.byteLength(parts.topic) : parts.topicUtf8.length;
@@ -176,7 +185,7 @@ export class Sender {
     const bytes = bytesOf(parts);
     if (bytes > this.maximumPacketSize) return this.tooLarge(publication);
     const alias = parts.properties?.topicAlias ?? 0;
-    if (alias > 0 && parts.topicBytes > 0) this.aliases?.assign(publication.topic, alias);
+    if (alias > 0 && parts.topicBytes > 0) this.aliases?.assign(parts.topic, alias);
     const writer = this.writer;
     const shared = publication.large;
     writer.reserve(shared === null ? bytes : bytes - payloadBytes);

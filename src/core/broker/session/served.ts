@@ -130,6 +130,7 @@ export class Served implements PublishTaker {
       topicAliasMaximum: asked?.topicAliasMaximum ?? 0,
       connection: this.client.connection,
       mount: this.session.mount,
+      rename: this.session.nameOf.bind(this.session),
       alter: this.core.alterFor?.(this.session.identity) ?? null,
       sent: this.core.sentFor?.(this.session.identity) ?? null,
     });

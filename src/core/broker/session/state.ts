@@ -6,6 +6,7 @@ import type { Timer } from '../../base/clock.ts';
 import { type Log, limitLog } from '../../base/log/log.ts';
 import type { Message, Origin } from '../../mqtt/message.ts';
 import type { Version, Will } from '../../mqtt/packet.ts';
+import { harmless, isExpected } from '../../mqtt/topic.ts';
 import type { StoredSubscription } from '../../store/store.ts';
 import type { OutboxOwner, Redelivery, SessionOutbox } from '../delivery/delivery.ts';
 import type { Usage } from '../policy/policy.ts';
@@ -164,6 +165,14 @@ export class Session implements OutboxOwner {
       this.readVerdicts.set(topic, verdict);
     }
     return verdict;
+  }
+
+  /** The name under which the client gets a topic that is not harmless. Both are without the mount point. */
+  nameOf(topic: string): string {
+    const whole = this.mount + topic;
+    if (isExpected(whole, this.subscriptions.keys())) return topic;
+    this.core.log('warn', 'SES-RENAMED', { clientId: this.clientId, topic: whole });
+    return harmless(topic);
   }
 
   trouble(reason: 'queue-full' | 'slow'): void {
