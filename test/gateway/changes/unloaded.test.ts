@@ -104,6 +104,8 @@ test('a change that the next start could not load together with the edit is made
   site.write('site.conf', BASE);
   const refusal = await call('POST', '/config?keep=true', { values: { 'rules.second.to': 'g' } });
   expect(JSON.stringify(refusal)).toContain('does not fit the edits of the files');
+  const upToDate = await call('POST', '/config/patch?dry_run=true', { patch: { rules: { second: { to: 'f' } } } });
+  expect(upToDate).toMatchObject({ code: 0 });
   const unkept = await call('POST', '/config', { values: { 'rules.second.to': 'g' } });
   expect(unkept).toMatchObject({ code: 0, data: { warnings: expect.arrayContaining([PHRASES.unloadedErrors]) } });
 });

@@ -2,6 +2,7 @@
 // same value.
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { isFetchedAgain, type Publication } from '../../../src/core/mqtt/message.ts';
+import { OffTime } from '../../../src/features/uplinks/outgoing/off-time.ts';
 import { rounds } from '../../harness/rounds.ts';
 import type { Box } from './box.ts';
 import { judgeConflicts } from './conflicts.ts';
@@ -271,16 +272,16 @@ describe('a bridge that was switched off', () => {
     }),
   );
 
-  test('does not take a value of the centre that is stored after the stop for its own', () =>
+  test("does not take the centre's values for the box's own", () =>
     started(MOSQUITTO, BOTH, async (box) => {
-      await off(box);
-      const source = { clientId: 'up', username: null, kind: 'bridge', bridge: 'mqtt:up', trusted: true } as const;
-      box.gateway.broker.attach(source).publish('down/pump', Buffer.from('old'), 0, 3, 1, true, null);
-      box.remote.sessions.clear();
-      box.remote.publish(value('new', 'down/pump'));
-      await on(box);
-      await box.run(5000);
-      expect(box.values).toEqual({ box: ['down/pump new'], centre: ['down/pump new'] });
+      const { broker } = box.gateway;
+      const offTime = new OffTime(broker, 'mqtt:other');
+      offTime.end(['down/#']);
+      offTime.begin();
+      const source = { clientId: 'other', username: null, kind: 'bridge', bridge: 'mqtt:other' } as const;
+      broker.attach({ ...source, trusted: true }).publish('down/centre', Buffer.of(1), 0, 1, 1, true, null);
+      box.publish(value('30', 'down/box'));
+      expect(offTime.end(['down/#']).map(({ topic }) => topic)).toEqual(['down/box']);
     }));
 
   test('notes nothing unless a rule with stored sends to a tree that it reads', () =>
