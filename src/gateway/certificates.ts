@@ -165,7 +165,7 @@ interface TlsUse {
 }
 
 function usesOf(
-  { listeners, proxy, upstreams, bridges, webhook, tables }: Config,
+  { listeners, proxy, upstreams, bridges, webhook, webhooks, tables }: Config,
   http: Config['httpServer'],
 ): TlsUse[] {
   const uses: TlsUse[] = [];
@@ -201,6 +201,7 @@ function usesOf(
     client(`upstreams.${name}.discover`, discover?.tls);
   }
   if (webhook?.url.startsWith('https:')) client('webhook', webhook.tls, false);
+  for (const { name, url, tls } of webhooks) if (url.startsWith('https:')) client(`webhooks.${name}`, tls, false);
   for (const { name, tls } of tables) client(`tables.${name}`, tls);
   return uses;
 }

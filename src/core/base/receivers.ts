@@ -9,13 +9,15 @@ export interface ReceiverSections {
     readonly cancelTimeoutMs: number;
     readonly batch: { readonly intervalMs: number };
   } | null;
+  readonly webhooks: readonly { readonly name: string; readonly timeoutMs: number }[];
   readonly tables: readonly { readonly name: string; readonly commitIntervalMs: number | null }[];
 }
 
 /** The keys by which a rule chooses such a receiver; RuleConfig is compatible. */
 export interface ReceiverChoice {
   readonly toNng: string;
-  readonly toWebhook: boolean;
+  /** true = the block `webhook`; a text names one of `webhooks`. */
+  readonly toWebhook: boolean | string;
   readonly toTable: string;
 }
 
@@ -74,7 +76,17 @@ export const WEBHOOK_KIND: ReceiverKind = {
     const filters = webhook.events.flatMap(({ event, topic }) => (event === 'on_message_publish' ? topic || '#' : []));
     return [{ party: 'webhook', filters, timeoutMs: webhook.cancelTimeoutMs + webhook.batch.intervalMs }];
   },
-  nameIn: ({ toWebhook }) => (toWebhook ? 'webhook' : ''),
+  nameIn: ({ toWebhook }) => (toWebhook === true ? 'webhook' : ''),
+};
+
+export const NAMED_WEBHOOK_KIND: ReceiverKind = {
+  ...WEBHOOK_KIND,
+  section: 'webhooks',
+  isNamed: true,
+  none: { webhooks: [] },
+  configured: ({ webhooks }) =>
+    webhooks.map(({ name, timeoutMs }) => ({ party: `webhook:${name}`, filters: [], timeoutMs })),
+  nameIn: ({ toWebhook }) => (typeof toWebhook === 'string' ? toWebhook : ''),
 };
 
 export const TABLE_KIND: ReceiverKind = {
@@ -96,7 +108,7 @@ export const TABLE_KIND: ReceiverKind = {
   nameIn: ({ toTable }) => toTable,
 };
 
-export const RECEIVER_KINDS: readonly ReceiverKind[] = [WEBHOOK_KIND, TABLE_KIND];
+export const RECEIVER_KINDS: readonly ReceiverKind[] = [WEBHOOK_KIND, NAMED_WEBHOOK_KIND, TABLE_KIND];
 
 export const RECEIVER_SECTIONS: readonly (keyof ReceiverSections)[] = RECEIVER_KINDS.map(({ section }) => section);
 

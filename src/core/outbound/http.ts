@@ -5,6 +5,7 @@
 // Sources: RFC 9110 sections 9.2.2 and 15.4, RFC 9112 sections 3.2.2 and 9.5.
 import { Agent, type ClientRequestArgs, type IncomingHttpHeaders, type IncomingMessage, request } from 'node:http';
 import type { Socket } from 'node:net';
+import { unescape as decode } from 'node:querystring';
 import type { Duplex } from 'node:stream';
 import type { SecureContext } from 'node:tls';
 import { type Clock, systemClock } from '../base/clock.ts';
@@ -36,6 +37,8 @@ export interface HttpCall {
   /** Path and query, in place of the URL's. */
   readonly path?: string;
   readonly body?: Uint8Array;
+  /** Of the body, unless the service's headers give one. */
+  readonly contentType?: string;
   readonly timeoutMs: number;
   /** Default: `timeoutMs`. */
   readonly connectTimeoutMs?: number;
@@ -69,6 +72,8 @@ const MOST_REDIRECTS = 5;
 const PUBLIC_HEADERS: readonly string[] = ['accept', 'content-type', 'user-agent'];
 /** The client computes these. */
 const FRAMING_HEADERS: readonly string[] = ['content-length', 'transfer-encoding'];
+/** A shorter word guards nothing, and masking it would garble the service's answers. */
+const SECRET_CHARACTERS = 6;
 const NO_BODY = Buffer.alloc(0);
 
 /** Node's pool of idle connections. Each request brings the function that opens a new one. */
@@ -142,6 +147,16 @@ export class HttpClient {
     const decoded = [...this.url.searchParams].map(([name, value]) => `${name}=${value}`);
     const parameters = [...this.url.search.slice(1).split('&'), ...decoded].filter((one) => /=./.test(one));
     return parameters.reduce((left, one) => left.replaceAll(one, maskParameter(one)), rest);
+  }
+
+  /** Like withoutTarget(), and also without single words of the path, the query and the headers, such as a token. */
+  withoutSecrets(text: string): string {
+    const { pathname, searchParams, password } = this.url;
+    const headers = [...this.headers].filter(([name]) => !PUBLIC_HEADERS.includes(name)).map(([, value]) => value);
+    const values = [pathname, decode(pathname), decode(password), ...searchParams.values(), ...headers];
+    const words = values.flatMap((value) => value.split(/[\s/:;,=]/)).filter(({ length }) => length >= SECRET_CHARACTERS);
+    words.sort((a, b) => b.length - a.length);
+    return words.reduce((left, word) => left.replaceAll(word, '***'), this.withoutTarget(text));
   }
 
   /** Ends all requests and connections. */
@@ -222,10 +237,11 @@ export class HttpClient {
     });
   }
 
-  private head(url: URL, { method, body }: HttpCall, proxy: URL | null): ClientRequestArgs {
+  private head(url: URL, { method, body, contentType }: HttpCall, proxy: URL | null): ClientRequestArgs {
     const allowed = [...this.headers].filter(([name]) => this.isOwn(url) || PUBLIC_HEADERS.includes(name));
     const length = method === 'POST' ? { 'content-length': body?.length ?? 0 } : {};
-    const headers = { host: url.host, ...Object.fromEntries(allowed), ...length };
+    const type = contentType === undefined ? {} : { 'content-type': contentType };
+    const headers = { host: url.host, ...type, ...Object.fromEntries(allowed), ...length };
     const path = url.pathname + url.search;
     if (!isForwarded(url, proxy)) return { method, path, headers };
     return { method, path: url.origin + path, headers: { ...headers, ...proxyHeaders(proxy) } };

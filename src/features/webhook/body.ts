@@ -1,4 +1,5 @@
-// Webhook request bodies in NanoMQ's format. Pure. Source: NanoMQ's webhook; base62 as in EMQX:
+// Webhook request bodies in NanoMQ's format, and the type of any other body. Pure.
+// Source: NanoMQ's webhook; base62 as in EMQX:
 // six bits per character, A-Z a-z 0-8, with 9 as an escape for the remaining values.
 
 import { isUtf8 } from 'node:buffer';
@@ -80,6 +81,17 @@ export function publishBody(publication: Publication, encoding: Encoding, nowMs:
     payload: encodePayload(payload, encoding),
     payload_base64: isGarbled ? encodePayload(payload, 'base64') : undefined,
   });
+}
+
+/** The Content-Type of a rule's result. */
+export function contentTypeOf(body: Uint8Array): string {
+  if (!isUtf8(body)) return 'application/octet-stream';
+  try {
+    JSON.parse(Buffer.from(body).toString());
+    return 'application/json';
+  } catch {
+    return 'text/plain; charset=utf-8';
+  }
 }
 
 const OPEN = Buffer.from('[');

@@ -1,14 +1,14 @@
-// The keys of webhook, with type, default and description. Data for config/schema/schema.ts; to add a key, add a row
+// The keys of webhook and webhooks, with type, default and description. Data for config/schema/schema.ts; to add a key, add a row
 // here and its code name to WebhookSettings of webhook.ts, then run `make docs`. Keys shared with NanoMQ keep its
 // names, units and meanings; those this gateway does not need are `ignored`.
-import { maskUrl } from '../../core/base/net/url.ts';
+import { maskPath, maskUrl } from '../../core/base/net/url.ts';
 import { checkService, tlsClient } from '../../gateway/config/build/values.ts';
 import type { TlsClientConfig } from '../../gateway/config/listeners.ts';
 import type { Position } from '../../gateway/config/problem.ts';
-import { block, ignored, list, optional, pairs } from '../../gateway/config/schema/blocks.ts';
+import { block, ignored, list, named, optional, pairs } from '../../gateway/config/schema/blocks.ts';
 import { type Effective, effective } from '../../gateway/config/schema/effective.ts';
 import type { ValueOf } from '../../gateway/config/schema/key.ts';
-import { duration, flag, int, masked, text, word } from '../../gateway/config/schema/keys.ts';
+import { duration, flag, int, masked, parseFlag, text, word } from '../../gateway/config/schema/keys.ts';
 import { SECRET_HEADER, TLS_CLIENT } from '../../gateway/config/schema/listeners.ts';
 import { PROXY_URL } from '../../gateway/config/schema/outbound.ts';
 import { QUEUE } from '../../gateway/config/schema/queue.ts';
@@ -29,8 +29,8 @@ const HAS_PAYLOADS = anyOf('without the event on_message_publish', [
   where<readonly { readonly event: string }[]>('events', '', (events) =>
     events.some(({ event }) => event === 'on_message_publish'),
   ),
-  where<ReadonlyMap<string, { readonly to_webhook: boolean }>>('rules.named', '', (rules) =>
-    [...rules.values()].some((rule) => rule.to_webhook),
+  where<ReadonlyMap<string, { readonly to_webhook: boolean | string }>>('rules.named', '', (rules) =>
+    [...rules.values()].some((rule) => rule.to_webhook === true),
   ),
 ]);
 
@@ -63,6 +63,9 @@ const EVENT = block(
   },
   { unknown: 'warn', text: 'One event.' },
 );
+
+const TLS = optional(TLS_CLIENT, { unknown: 'error', text: 'TLS settings for https:// URLs.', when: HTTPS });
+
 export const WEBHOOK = optional(
   {
     enable: flag({ default: true, text: 'Whether events are sent.', when: ALWAYS }),
@@ -116,11 +119,50 @@ export const WEBHOOK = optional(
     events: list(EVENT, { text: 'Events to send.' }),
     queue: QUEUE,
     proxy_url: PROXY_URL,
-    tls: optional(TLS_CLIENT, { unknown: 'error', text: 'TLS settings for https:// URLs.', when: HTTPS }),
+    tls: TLS,
     ssl: ignored('NanoMQ reads these and does not use them; use the block tls', 'block'),
   },
   { unknown: 'warn', text: 'Events sent to an HTTP service. Off without this block.' },
 );
+
+const NAMED_WEBHOOK = block(
+  {
+    enable: flag({ default: true, text: 'Whether messages are sent. If not, new ones are dropped.', when: ALWAYS }),
+    url: masked(
+      (url) => maskPath(maskUrl(url)),
+      text({
+        text: 'URL that receives each result as a POST request. Its path and its query are never shown.',
+        example: 'https://chat.example.com/hooks/change-me',
+        doubt: urlHostProblem,
+        when: ALWAYS,
+      }),
+    ),
+    headers: pairs({
+      secret: true,
+      text: 'Headers to send. Without content-type, the type is JSON or plain text, as the result is.',
+      example: { authorization: 'Bearer change-me' },
+      when: ALWAYS,
+    }),
+    timeout: duration({
+      default: '15s',
+      min: 1,
+      text: 'Time allowed for an answer. After it the message is sent again.',
+      when: ALWAYS,
+    }),
+    queue: QUEUE,
+    proxy_url: PROXY_URL,
+    tls: TLS,
+  },
+  { unknown: 'error', text: 'An HTTP service, such as a chat, that gets the results of rules as they are.' },
+);
+
+export const WEBHOOKS = named(NAMED_WEBHOOK, {
+  text: 'HTTP services to which rules send with to_webhook = NAME.',
+  example: 'chat',
+});
+
+export type NamedWebhookConfig = Omit<Effective<ValueOf<typeof NAMED_WEBHOOK>>, 'enable' | 'tls'> &
+  Pick<WebhookConfig, 'tls' | 'source'> & { readonly name: string };
 
 export type WebhookConfig = Omit<NonNullable<Effective<ValueOf<typeof WEBHOOK>>>, 'enable' | 'tls'> & {
   /** null = system CAs, no client certificate. */
@@ -134,4 +176,19 @@ export function buildWebhook(root: CheckedRoot, sink: Sink): WebhookConfig | nul
   checkService(webhook, sink);
   const own = effective(WEBHOOK, webhook);
   return { ...own, tls: webhook.tls === null ? null : tlsClient(webhook.tls), source: sink.at(webhook) };
+}
+
+/** Only the enabled ones. */
+export function buildNamedWebhooks(root: CheckedRoot, sink: Sink): NamedWebhookConfig[] {
+  return [...root.webhooks].flatMap(([name, block]) => {
+    const source = sink.at(block);
+    if (!/^\w[\w.-]{0,63}$/.test(name) || parseFlag(name) !== undefined)
+      sink.problem(source, `webhooks.${name}`, 'a name has up to 64 letters, digits, _ . or -, and is not true or false');
+    if (!block.enable) return [];
+    checkService(block, sink);
+    for (const [header, value] of block.headers)
+      if (!/^[\w!#$%&'*+.^`|~-]+$/.test(header) || !/^[\t\x20-\x7e]*$/.test(value))
+        sink.refuse(block, 'headers', `${JSON.stringify(header)} cannot be sent; a header takes only printable ASCII`);
+    return { ...effective(NAMED_WEBHOOK, block), name, tls: block.tls === null ? null : tlsClient(block.tls), source };
+  });
 }

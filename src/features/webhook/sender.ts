@@ -1,15 +1,19 @@
 // Posts what the dispatcher hands it to the webhook's service, singly or in batches, and reports the answers. The
 // events of one key (stuck.ts) are in one request at a time.
+//
+// People read what a named webhook sends, and an all-clear must neither overtake its alarm nor come twice. So such a
+// webhook is *serial*: all its messages have one key, they keep their places through every failure except a refusal of
+// the message itself, and the next one goes only when the store knows that the last one has arrived.
 import { type Clock, within } from '../../core/base/clock.ts';
 import type { Log } from '../../core/base/log/log.ts';
 import type { Cell } from '../../core/base/metrics.ts';
 import { wholeCharacters } from '../../core/base/text/cut.ts';
-import type { HttpClient, HttpResult } from '../../core/outbound/http.ts';
+import type { HttpCall, HttpClient, HttpResult } from '../../core/outbound/http.ts';
 import { retryAfterMs, verdictOf } from '../../core/outbound/retry.ts';
 import type { Delivery, DeliveryFailure } from '../../core/queue/delivery.ts';
 import type { Entry, Queue } from '../../core/queue/queue.ts';
 import { BATCH_BYTES, type BatchLimits, SinkSender } from '../../core/sink/sender.ts';
-import { batchBody } from './body.ts';
+import { batchBody, contentTypeOf } from './body.ts';
 import { StuckEvents } from './stuck.ts';
 
 /** Characters of the service's answer in the reason of a failure. */
@@ -18,8 +22,12 @@ const REASON_CHARACTERS = 200;
 const BUSY: readonly (number | null)[] = [429, 503];
 /** Bad Gateway and Gateway Timeout, with which a proxy answers while the service behind it is away. */
 const AWAY: readonly (number | null)[] = [502, 504];
+/** A serial webhook waits this long after a 429 without Retry-After, since services ban senders who keep trying. */
+const LIMITED_MS = 5000;
 
 export interface SenderSettings {
+  /** Absent for the block `webhook`. */
+  readonly name?: string;
   readonly poolSize: number;
   readonly cancelTimeoutMs: number;
   /** A size of 1 sends a single object, as in NanoMQ; any other a JSON array. */
@@ -53,6 +61,9 @@ export class WebhookSender extends SinkSender {
   readonly keepsOrderWhenBusy = true;
   private readonly settings: SenderSettings;
   private readonly parts: SenderParts;
+  private readonly isSerial: boolean;
+  /** The store has yet to commit that the last message has left the queue. */
+  private isCommitting = false;
   private batch: Batch | null = null;
   private readonly stuck = new StuckEvents();
   private readonly requests = new Map<Batch, Promise<void>>();
@@ -61,6 +72,7 @@ export class WebhookSender extends SinkSender {
     super(parts.queue, parts.clock, settings.batch);
     this.settings = settings;
     this.parts = parts;
+    this.isSerial = settings.name !== undefined;
   }
 
   protected async finish(deadlineMs: number): Promise<void> {
@@ -79,12 +91,12 @@ export class WebhookSender extends SinkSender {
   // ---- from the dispatcher
 
   keyOf(entry: Entry): string {
-    return this.stuck.keyOf(entry);
+    return this.isSerial ? '' : this.stuck.keyOf(entry);
   }
 
   accepts(entry: Entry, together: number): boolean {
     if (this.joins(entry, together)) return true;
-    if (this.stuck.areKeysOutdated) return false;
+    if (this.stuck.areKeysOutdated || this.isCommitting) return false;
     const room = this.requests.size + (this.batch === null ? 0 : 1) < this.settings.poolSize;
     return this.state !== 'finishing' && room && (together === 1 || this.isDue);
   }
@@ -149,7 +161,7 @@ export class WebhookSender extends SinkSender {
     const bodies = [...batch.deliveries].map(({ entry }) => entry.message.payload);
     const body = settings.batch.size === 1 ? bodies[0] : batchBody(bodies);
     // Delivery is at least once, so a request may be repeated if the peer has closed the kept connection.
-    const call = { method: 'POST', body, timeoutMs: settings.cancelTimeoutMs, idempotent: true } as const;
+    const call = { ...callOf(body, settings), idempotent: true };
     const beganMs = this.parts.clock.mono();
     const request = this.parts.http.send(call).then((result) => {
       if (batch.deliveries.size > 0) this.answered([...batch.deliveries], result, beganMs);
@@ -166,19 +178,37 @@ export class WebhookSender extends SinkSender {
     if (verdictOf(result) === 'accepted') {
       sent.value += deliveries.length;
       for (const delivery of deliveries) dispatcher.delivered(delivery);
+      if (this.isSerial) this.awaitCommit();
       return;
     }
     failures.value++;
-    if (AWAY.includes(result.status)) this.stuck.refused(deliveries[0]);
+    if (AWAY.includes(result.status) && !this.isSerial) this.stuck.refused(deliveries[0]);
     this.isOverdue = true;
-    const askedMs = retryAfterMs(result, clock.now());
+    const askedMs = retryAfterMs(result, clock.now()) || (this.isSerial && result.status === 429 ? LIMITED_MS : 0);
     // A timer may fire a moment early.
     const isLate = clock.mono() - beganMs >= 0.9 * this.settings.cancelTimeoutMs;
-    const failure = failureOf(result, isLate, deliveries[0].place === 'set aside');
+    const isSetAside = deliveries[0].place === 'set aside';
+    const failure = failureOf(result, isLate, isSetAside);
+    const keepsPlace = this.isSerial && failure !== 'rejected' && !isSetAside;
     const reason = reasonOf(result, this.parts.http);
     if (failure === null || askedMs > 0) dispatcher.unavailable(deliveries, reason, askedMs);
-    else dispatcher.batchFailed(deliveries, failure, reason);
+    else dispatcher.batchFailed(deliveries, keepsPlace ? 'busy' : failure, reason);
   }
+
+  /** If the disk fails, the wait ends anyway. */
+  private awaitCommit(): void {
+    const committed = (): void => {
+      this.isCommitting = false;
+      queueMicrotask(() => this.dispatcher.pump());
+    };
+    this.isCommitting = true;
+    this.queue.whenStored(committed, true, false);
+  }
+}
+
+export function callOf(body: Uint8Array, { name, cancelTimeoutMs }: SenderSettings): HttpCall {
+  const contentType = name === undefined ? 'application/json' : contentTypeOf(body);
+  return { method: 'POST', body, contentType, timeoutMs: cancelTimeoutMs };
 }
 
 /**
@@ -192,9 +222,9 @@ function failureOf(result: HttpResult, late: boolean, isSetAside: boolean): Deli
   return verdictOf(result) === 'refused' ? 'rejected' : 'failed';
 }
 
-/** Viewers read it. */
-function reasonOf({ why, body }: HttpResult, http: HttpClient): string {
-  const shown = Buffer.from(http.withoutTarget(body.toString()));
-  const answer = wholeCharacters(shown.subarray(0, REASON_CHARACTERS)).toString().replace(/\s+/g, ' ').trim();
+/** The status and the start of the answer. Viewers read it. */
+export function reasonOf({ why, body }: HttpResult, http: HttpClient, maxBytes = REASON_CHARACTERS): string {
+  const shown = Buffer.from(http.withoutSecrets(body.toString()));
+  const answer = wholeCharacters(shown.subarray(0, maxBytes)).toString().replace(/\s+/g, ' ').trim();
   return answer === '' ? why : `${why}: ${answer}`;
 }

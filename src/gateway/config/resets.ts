@@ -111,6 +111,7 @@ function isOwnLogin(path: Path): boolean {
   const name = path[path.length - 1];
   if (path[0] === 'bridges') return LOGIN_KEYS.has(name) && guardOf(path).key?.inside === null;
   if (path[0] === 'tables') return path.length === 3 && ['password', 'password_file'].includes(name);
+  if (path[0] === 'webhooks') return path.at(-2) === 'headers';
   return ['webhook', 'tracing'].includes(path[0]) && path.at(-2) === 'headers' && SECRET_HEADER.test(name);
 }
 

@@ -33,10 +33,10 @@ function silenced(was: Realm, is: Realm): string[] {
 
 /** The rules that stay, while a bridge or the webhook that they need goes or is switched off. */
 function strandedRules(before: Config, after: Config): string[] {
-  const lacksIn = ({ bridges, webhook }: Config, rule: Config['rules'][number]): number => {
+  const lacksIn = (config: Config, rule: Config['rules'][number]): number => {
     const runs: Parameters<typeof looseEnds>[1] = (type, name) =>
-      bridges.nng[type].some((bridge) => bridge.name === name && bridge.enable);
-    return [...looseEnds(rule, runs, webhook !== null)].length;
+      config.bridges.nng[type].some((bridge) => bridge.name === name && bridge.enable);
+    return [...looseEnds(rule, runs, config)].length;
   };
   return after.rules
     .filter((rule) => rule.enable && lacksIn(after, rule) > lacksIn(before, rule))

@@ -126,6 +126,12 @@ function tableField(rule: FormBlock, tables: readonly string[]): KeyField<'to_ta
   return { key: 'to_table', label: t('To: table'), words, hint: t('Tables are declared in the configuration file.') };
 }
 
+/** The same for the webhooks. `true` chooses the one without a name. */
+function webhookField(rule: FormBlock, webhooks: readonly string[]): KeyField<'to_webhook'> {
+  const names = Object.fromEntries([...webhooks, effective(rule, 'to_webhook')].map((name) => [name, name]));
+  return { key: 'to_webhook', label: t('to the webhook'), words: { ...names, false: t('none'), true: t('webhook') } };
+}
+
 /** The keys that only some kinds use. One that is filled in stays visible, so that it can be cleared. */
 function dependentFields(rule: FormBlock): KeyField<'hold' | 'value' | 'time' | 'wait'>[] {
   const kind = kindOf(rule);
@@ -152,7 +158,7 @@ function dependentFields(rule: FormBlock): KeyField<'hold' | 'value' | 'time' | 
 
 function fieldsOf(
   rule: FormBlock,
-  tables: readonly string[],
+  config: ConfigTree | null,
 ): Record<'source' | 'target' | 'pace', KeyField<KeysOf<typeof RULE>>[]> {
   const kind = kindOf(rule);
   return {
@@ -206,7 +212,8 @@ function fieldsOf(
       { key: 'to', label: t('To: topic'), hint: PLACEHOLDERS[kind], placeholder: 'alarm/{1}' },
       { ...fallbackField(rule, 'to'), ...(kind === 'items' && { hidden: false }) },
       { key: 'to_nng', label: t('To: NNG bridge'), placeholder: t('none') },
-      tableField(rule, tables),
+      tableField(rule, Object.keys(config?.tables ?? {})),
+      webhookField(rule, Object.keys(config?.webhooks ?? {})),
       {
         key: 'qos',
         label: 'QoS',
@@ -214,7 +221,6 @@ function fieldsOf(
         unset: kind === 'messages' || kind === 'items' ? t('unchanged') : t('default'),
       },
       { key: 'retain', label: 'RETAIN' },
-      { key: 'to_webhook', label: t('to the webhook') },
     ],
     pace: [
       { key: 'changed', label: t('Only when this changes (CEL)'), placeholder: 'payload.temp' },
@@ -254,7 +260,7 @@ export function RuleDialog({ schema, rule, ...closing }: DialogProps) {
   };
   const block: FormBlock = { schema, values, initial: {}, preset: {}, problems, set };
   const config = useData('GET /config', {}).value as ConfigTree | null;
-  const { source, target, pace } = fieldsOf(block, Object.keys(config?.tables ?? {}));
+  const { source, target, pace } = fieldsOf(block, config);
   const shown = ['name', 'set', ...[...source, ...target, ...pace].map(({ key }) => key)];
   const name = fieldText(values.name).trim();
   const body = schema.documentOf(values);

@@ -47,6 +47,7 @@ function targetsOf(rule: RuleRow): string {
     ...(rule.to_nng ? [`nng:${rule.to_nng}${rule.to ? ` (${rule.to})` : ''}`] : rule.to ? [rule.to] : []),
     ...(rule.to_table ? [`table:${rule.to_table}`] : []),
     ...(rule.to_webhook === true ? [t('webhook')] : []),
+    ...(typeof rule.to_webhook === 'string' ? [`webhook:${rule.to_webhook}`] : []),
   ];
   return targets.join(', ');
 }

@@ -36,9 +36,13 @@ export function buildRules(root: CheckedRoot, isOwn: OwnAddressTest, sink: Sink)
   for (const [index, block] of root.rules.repub.entries()) rules.push(...buildRepub(index, block, isOwn, sink));
   for (const block of root.rules.repub) checkEffects(REPUB, block, sink);
   const has = (type: NngType, name: string): boolean => root.bridges.nng[type].has(name);
+  const webhooks = { webhook: root.webhook, webhooks: [...root.webhooks.keys()].map((name) => ({ name })) };
   for (const rule of rules)
-    for (const [key, message] of looseEnds(rule, has, root.webhook !== null))
-      sink.warn(rule.source, `rules.${rule.name}.${key}`, message);
+    for (const [key, message] of looseEnds(rule, has, webhooks)) {
+      // A mistyped name would lose every alarm.
+      const isMistake = key === 'to_webhook' && rule.toWebhook !== true && rule.enable;
+      sink[isMistake ? 'problem' : 'warn'](rule.source, `rules.${rule.name}.${key}`, message);
+    }
   for (const bridge of root.bridges.nng.req.values()) checkOrder(bridge, rules, sink);
   return rules;
 }
@@ -74,14 +78,19 @@ type NngType = 'pub' | 'sub' | 'push' | 'pull' | 'pair';
 export function* looseEnds(
   { toNng, from, toWebhook }: RuleConfig,
   hasBridge: (type: NngType, name: string) => boolean,
-  hasWebhook: boolean,
+  { webhook, webhooks }: { readonly webhook: object | null; readonly webhooks: readonly { readonly name: string }[] },
 ): Generator<[key: string, message: string]> {
   const lacks = (types: readonly NngType[], name: string): boolean => !types.some((type) => hasBridge(type, name));
   if (toNng !== '' && lacks(['pub', 'push', 'pair'], toNng)) yield ['to_nng', `no NNG bridge named "${toNng}" sends`];
   for (const source of from)
     if (source.startsWith('nng:') && lacks(['sub', 'pull', 'pair'], source.slice(4)))
       yield ['from', `no NNG bridge named "${source.slice(4)}" receives`];
-  if (toWebhook && !hasWebhook) yield ['to_webhook', 'no webhook is configured'];
+  if (toWebhook === true && webhook === null) {
+    const advice = webhooks.length === 0 ? '' : ` without a name; write to_webhook = ${webhooks[0].name}`;
+    yield ['to_webhook', `no webhook is configured${advice}`];
+  }
+  if (typeof toWebhook === 'string' && !webhooks.some(({ name }) => name === toWebhook))
+    yield ['to_webhook', `there is no webhook named "${toWebhook}"`];
 }
 
 /** Builds one rules.<name>; also used for REST input. */

@@ -7,7 +7,7 @@ import { MOST_VALUES } from '../../../core/base/text/json.ts';
 import { HARMLESS } from '../../../gateway/config/schema/access.ts';
 import { block, list, namedExpected, pairs } from '../../../gateway/config/schema/blocks.ts';
 import type { Key, ValueOf } from '../../../gateway/config/schema/key.ts';
-import { decimal, digit, duration, flag, int, text, word } from '../../../gateway/config/schema/keys.ts';
+import { decimal, digit, duration, flag, flagOrName, int, text, word } from '../../../gateway/config/schema/keys.ts';
 import { OWN_LANGUAGE } from '../../../gateway/config/schema/notation.ts';
 import {
   ALWAYS,
@@ -230,9 +230,10 @@ export const RULE = block(
       example: 'analytics',
       when: ALWAYS,
     }),
-    to_webhook: flag({
-      default: false,
-      text: 'Also send the result to the webhook, as on_message_publish.',
+    to_webhook: flagOrName({
+      text:
+        'Name of one of webhooks, which also gets the result, as it is. ' +
+        'true = the block webhook gets it, as on_message_publish.',
       when: ALWAYS,
     }),
     to_table: text({

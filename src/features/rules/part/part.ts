@@ -176,16 +176,19 @@ export class RulesControl implements RuleControl, Part {
     const read = readRule(name, document as Tree);
     if (!read.ok) return { ok: false, why: 'invalid', problems: read.problems };
     const problems: RuleProblem[] = (await this.load()).check([optionsOf(read.value)]);
-    const { enable, toTable, set } = read.value;
+    const { enable, toTable, toWebhook, set } = read.value;
     if (enable && toTable !== '') {
       const table = this.parts.editor.loaded.config.tables.find((one) => one.name === toTable);
       const spread = table === undefined ? null : spreadProblem(set, table);
       if (table === undefined) problems.push({ key: 'to_table', text: 'there is no such table' });
       if (spread !== null) problems.push({ key: 'set', text: spread });
     }
+    const { webhooks } = this.parts.editor.loaded.config;
+    if (enable && typeof toWebhook === 'string' && !webhooks.some((one) => one.name === toWebhook))
+      problems.push({ key: 'to_webhook', text: 'there is no such webhook' });
     if (problems.length > 0) return { ...wrong(problems), why: 'invalid' };
-    return this.parts.editor.edit(`rule ${name} changed`, keep, caution, ({ config: { bridges, webhook } }) => {
-      const ends = looseEnds(read.value, (type, own) => bridges.nng[type].some((one) => one.name === own), !!webhook);
+    return this.parts.editor.edit(`rule ${name} changed`, keep, caution, ({ config }) => {
+      const ends = looseEnds(read.value, (type, own) => config.bridges.nng[type].some((one) => one.name === own), config);
       return {
         edit: editOf(name, { ...read, node: null }),
         plan: (kept, load) => planRule(['rules', name], read, kept, load),

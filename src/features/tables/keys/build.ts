@@ -168,7 +168,7 @@ export function checkRowRule(block: RuleBlock, sink: Sink): void {
   const others = {
     to: block.to !== '' && block.every === 0,
     to_nng: block.to_nng !== '',
-    to_webhook: block.to_webhook,
+    to_webhook: block.to_webhook !== false,
   };
   for (const [key, isSet] of Object.entries(others))
     if (isSet) sink.refuse(block, key, 'cannot be combined with to_table; add a second rule for it');

@@ -104,11 +104,18 @@ export const FALSE: ReadonlySet<string> = new Set(['false', 'no', 'off', '0']);
 export function flag(options: Common<boolean> & { readonly default: boolean }): Key<boolean>;
 export function flag(options: Common<boolean> & { readonly default: null }): Key<boolean | null>;
 export function flag(options: Common<boolean> & { readonly default: boolean | null }): Key<boolean | null> {
-  const parse = (node: ScalarNode) => {
-    const text = node.text.toLowerCase();
-    return TRUE.has(text) ? true : FALSE.has(text) ? false : undefined;
-  };
-  return scalar<boolean, null>(PHRASES.flag, parse, { ...options, fallback: options.default });
+  return scalar<boolean, null>(PHRASES.flag, (node) => parseFlag(node.text), { ...options, fallback: options.default });
+}
+
+export function parseFlag(text: string): boolean | undefined {
+  const word = text.toLowerCase();
+  return TRUE.has(word) ? true : FALSE.has(word) ? false : undefined;
+}
+
+/** A flag that is off by default, or the name of a block. */
+export function flagOrName(options: Common<boolean | string>): Key<boolean | string> {
+  const parse = ({ text }: ScalarNode) => parseFlag(text) ?? (text || false);
+  return scalar<boolean | string, never>('a name, true, false', parse, { ...options, fallback: false });
 }
 
 interface Range {

@@ -28,7 +28,8 @@ const rule = (labels: Labels): string => `rule:${labels.rule}`;
 type Entries = Readonly<Record<string, readonly [(labels: Labels) => string | null, ...Column[]]>>;
 
 function entriesOf(kind: ReceiverKind): Entries {
-  const whose = (labels: Labels): string => receiverParty(kind, labels[kind.word]);
+  // The webhook without a name shares its metrics with the named ones, and has no label.
+  const whose = (labels: Labels): string => (kind.word in labels ? receiverParty(kind, labels[kind.word]) : kind.word);
   return {
     [kind.deliveredMetric]: [whose, 'offered', 'delivered'],
     [kind.droppedMetric]: [whose, 'offered', 'dropped'],
