@@ -76,6 +76,12 @@ export const BRIDGE_METRICS = {
     type: 'gauge',
     unit: 'messages',
   },
+  replies: {
+    name: 'tidegate_bridge_worker_replies_total',
+    text: 'Replies of workers that were no result, by kind: empty, later or failed',
+    type: 'counter',
+    unit: 'messages',
+  },
   connected: {
     name: 'tidegate_bridge_connected',
     text: 'Whether the bridge is connected to the remote broker (1) or not (0)',

@@ -154,7 +154,9 @@ export class HttpClient {
     const { pathname, searchParams, password } = this.url;
     const headers = [...this.headers].filter(([name]) => !PUBLIC_HEADERS.includes(name)).map(([, value]) => value);
     const values = [pathname, decode(pathname), decode(password), ...searchParams.values(), ...headers];
-    const words = values.flatMap((value) => value.split(/[\s/:;,=]/)).filter(({ length }) => length >= SECRET_CHARACTERS);
+    const words = values
+      .flatMap((value) => value.split(/[\s/:;,=]/))
+      .filter(({ length }) => length >= SECRET_CHARACTERS);
     words.sort((a, b) => b.length - a.length);
     return words.reduce((left, word) => left.replaceAll(word, '***'), this.withoutTarget(text));
   }

@@ -49,7 +49,15 @@ export const SITE_REPORT = component(
     oldest_age_ms: COUNT,
     dead_letters: COUNT,
     queues: arrayOf(
-      v.object({ name: TEXT, messages: COUNT, oldest_age_ms: COUNT, dropped: COUNT, dead_letters: COUNT }),
+      v.object({
+        name: TEXT,
+        messages: COUNT,
+        oldest_age_ms: COUNT,
+        dropped: COUNT,
+        dead_letters: COUNT,
+        /** Of a worker's queue that is paused or has dead letters: the latest reason. */
+        last_failure: v.optional(TEXT),
+      }),
     ),
     /** null without a store. */
     disk: v.nullable(

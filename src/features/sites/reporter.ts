@@ -69,6 +69,7 @@ function stateOf(report: SiteReport): string {
     report.lock_conflicts?.map(({ key }) => key),
     magnitude(report.dropped),
     magnitude(report.dead_letters),
+    report.queues.flatMap(({ name, last_failure }) => (last_failure === undefined ? [] : name)).sort(),
     report.oldest_age_ms >= BACKLOG_MS ? magnitude(report.queued) : 0,
     report.disk?.wears_flash,
     report.certificates.map(({ valid_to, days_left }) => [valid_to, days_left < EXPIRY_DAYS]),

@@ -3,7 +3,14 @@
 import { HARMLESS } from '../../gateway/config/schema/access.ts';
 import { withAccess } from '../../gateway/config/schema/blocks.ts';
 import type { Feature } from '../feature.ts';
-import { buildNamedWebhooks, buildWebhook, type NamedWebhookConfig, WEBHOOK, WEBHOOKS, type WebhookConfig } from './keys.ts';
+import {
+  buildNamedWebhooks,
+  buildWebhook,
+  type NamedWebhookConfig,
+  WEBHOOK,
+  WEBHOOKS,
+  type WebhookConfig,
+} from './keys.ts';
 import type { WEBHOOK_ROUTES } from './routes.ts';
 import type { Webhook } from './webhook.ts';
 
@@ -21,7 +28,11 @@ export const WEBHOOK_FEATURE: Feature = {
   name: 'webhook',
   uses: ['rules'],
   log: { texts: MESSAGES, events: { 'HOOK-DROPPED': 'alarm', 'HOOK-DOWN': 'alarm', 'HOOK-UP': 'alarm' } },
-  keys: { after: 'metrics', sections: SECTIONS, build: (root, sink) => ({ webhook: buildWebhook(root, sink), webhooks: buildNamedWebhooks(root, sink) }) },
+  keys: {
+    after: 'metrics',
+    sections: SECTIONS,
+    build: (root, sink) => ({ webhook: buildWebhook(root, sink), webhooks: buildNamedWebhooks(root, sink) }),
+  },
   parts: [
     {
       name: 'webhook',

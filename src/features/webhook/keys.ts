@@ -1,6 +1,6 @@
-// The keys of webhook and webhooks, with type, default and description. Data for config/schema/schema.ts; to add a key, add a row
-// here and its code name to WebhookSettings of webhook.ts, then run `make docs`. Keys shared with NanoMQ keep its
-// names, units and meanings; those this gateway does not need are `ignored`.
+// The keys of webhook and webhooks, with type, default and description. To add a key, add a row here and its code name
+// to WebhookSettings of webhook.ts, then run `make docs`. Keys shared with NanoMQ keep its names, units and meanings;
+// those this gateway does not need are `ignored`.
 import { maskPath, maskUrl } from '../../core/base/net/url.ts';
 import { checkService, tlsClient } from '../../gateway/config/build/values.ts';
 import type { TlsClientConfig } from '../../gateway/config/listeners.ts';
@@ -144,7 +144,7 @@ const NAMED_WEBHOOK = block(
       when: ALWAYS,
     }),
     timeout: duration({
-      default: '15s',
+      default: '10s',
       min: 1,
       text: 'Time allowed for an answer. After it the message is sent again.',
       when: ALWAYS,
@@ -183,7 +183,11 @@ export function buildNamedWebhooks(root: CheckedRoot, sink: Sink): NamedWebhookC
   return [...root.webhooks].flatMap(([name, block]) => {
     const source = sink.at(block);
     if (!/^\w[\w.-]{0,63}$/.test(name) || parseFlag(name) !== undefined)
-      sink.problem(source, `webhooks.${name}`, 'a name has up to 64 letters, digits, _ . or -, and is not true or false');
+      sink.problem(
+        source,
+        `webhooks.${name}`,
+        'a name has up to 64 letters, digits, _ . or -, and is not true or false',
+      );
     if (!block.enable) return [];
     checkService(block, sink);
     for (const [header, value] of block.headers)

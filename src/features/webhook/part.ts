@@ -50,7 +50,9 @@ export class WebhookPart implements Part {
       const before = this.running.get(name);
       if (before !== undefined) transition.effects.restarts.push(before.section);
     }
-    return { commit: async () => void (await Promise.all([...changed].map(([name, next]) => this.replace(name, next)))) };
+    return {
+      commit: async () => void (await Promise.all([...changed].map(([name, next]) => this.replace(name, next)))),
+    };
   }
 
   async stop(deadlineMs: number): Promise<void> {

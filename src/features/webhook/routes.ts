@@ -17,8 +17,8 @@ export const WEBHOOK_ROUTES = [
     reply: { data: v.object({ accepted: FLAG, status: v.nullable(INT), answer: TEXT }) },
     errors: ['webhook'],
     handle: async ({ body: { name, payload } }, { offers }) => {
-      const webhook = offers.webhooks?.get(name) ?? fail('webhook');
-      return { data: await webhook.test(Buffer.from(payload)) };
+      const webhook = offers.webhooks?.get(name);
+      return webhook === undefined ? fail('webhook') : { data: await webhook.test(Buffer.from(payload)) };
     },
   }),
 ];

@@ -176,7 +176,7 @@ export class NngBridge implements BridgeInstance {
       ...(this.out !== null && this.in !== null ? { taking: this.in.views() } : {}),
       ...(waiting === undefined ? {} : { waiting }),
       disconnects: link.disconnects.value,
-      ...(this.work === null ? {} : { crashes: this.work.crashCount }),
+      ...(this.work === null ? {} : { crashes: this.work.crashCount, replies: this.work.replyCounts() }),
       refused: link.socket?.stats.refused ?? 0,
       unmatched: this.in?.unmatched.value ?? 0,
       ...(this.in === null ? {} : { lastUnmatched: this.in.lastUnmatched }),

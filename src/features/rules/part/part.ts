@@ -188,7 +188,11 @@ export class RulesControl implements RuleControl, Part {
       problems.push({ key: 'to_webhook', text: 'there is no such webhook' });
     if (problems.length > 0) return { ...wrong(problems), why: 'invalid' };
     return this.parts.editor.edit(`rule ${name} changed`, keep, caution, ({ config }) => {
-      const ends = looseEnds(read.value, (type, own) => config.bridges.nng[type].some((one) => one.name === own), config);
+      const ends = looseEnds(
+        read.value,
+        (type, own) => config.bridges.nng[type].some((one) => one.name === own),
+        config,
+      );
       return {
         edit: editOf(name, { ...read, node: null }),
         plan: (kept, load) => planRule(['rules', name], read, kept, load),

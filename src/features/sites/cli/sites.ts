@@ -49,9 +49,13 @@ function problemsOf({ report, warnings }: SiteRow): string | undefined {
   return cut([...warnings, ...faults, ...conflicts].join('; '), 120);
 }
 
-/** The table has no room for the commands that settle them. */
-function conflictLines({ name, report }: SiteRow): string[] {
-  return (report?.lock_conflicts ?? []).map(({ key, message }) => `${printable(`${name}: ${key}: ${message}`)}\n`);
+/** What the table has no room for: the commands that settle lock conflicts, and why the jobs of workers fail. */
+function detailLines({ name, report }: SiteRow): string[] {
+  const conflicts = (report?.lock_conflicts ?? []).map(({ key, message }) => `${key}: ${message}`);
+  const failures = (report?.queues ?? []).flatMap((one) =>
+    one.last_failure ? `${one.name}: ${one.last_failure}` : [],
+  );
+  return [...conflicts, ...failures].map((line) => `${printable(`${name}: ${line}`)}\n`);
 }
 
 const COLUMNS: readonly Column<SiteRow>[] = [
@@ -101,10 +105,10 @@ function list(options: SitesOptions, env: Env, io: Io): Promise<void> {
       const { length } = rows.filter((row) => row.state === state);
       return length === 0 ? [] : `${length} ${state}`;
     });
-    const conflicts = rows.flatMap(conflictLines).join('');
+    const details = rows.flatMap(detailLines).join('');
     if (options.json === true) printJson(io, rows);
     else if (all.length > 0)
-      io.stdout.write(`${table(COLUMNS, rows)}${conflicts}${[sitesText(rows.length), ...counts].join(', ')}\n`);
+      io.stdout.write(`${table(COLUMNS, rows)}${details}${[sitesText(rows.length), ...counts].join(', ')}\n`);
     else
       io.stdout.write(
         `no site has reported below ${topicPrefixOf(options, env)}, or the broker hides them: try --only NAME\n`,

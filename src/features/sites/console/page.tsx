@@ -41,7 +41,11 @@ function problemsOf({ report, warnings }: SiteRow): string[] {
   };
   const faults = (report?.degraded ?? []).map(({ part, problem }) => `${part}: ${answerText(problem)}`);
   const conflicts = (report?.lock_conflicts ?? []).map(({ key, message }) => `${key}: ${answerText(message)}`);
-  return [...faults, ...conflicts, ...warnings.map((warning) => texts[warning])];
+  // The reason of a paused queue is among the faults.
+  const failures = (report?.queues ?? []).flatMap(({ name, last_failure: reason }) =>
+    reason === undefined || faults.some((fault) => fault.includes(reason)) ? [] : `${name}: ${reason}`,
+  );
+  return [...faults, ...failures, ...conflicts, ...warnings.map((warning) => texts[warning])];
 }
 
 function known(value: number | null | undefined, format: (value: number) => string): string {

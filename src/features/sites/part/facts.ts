@@ -115,6 +115,7 @@ export class SiteFacts {
         oldest_age_ms: countOf(queues.view(queue).oldestAgeMs) ?? 0,
         dropped: queue.totals.dropped,
         dead_letters: queue.deadLetters?.length ?? 0,
+        last_failure: queue.user?.lastFailure ?? undefined,
       });
     }
     if (sessions.length > 0) named.push(sumOf('clients', sessions));

@@ -173,6 +173,9 @@ export function buildReq(name: string, block: ReqKeys, compat: NngCompat, sink: 
   if (common.enable && block.requests.length + block.work.length === 0)
     sink.doubt(block, 'requests', 'there are no rules, so no requests are sent');
   needsNative(block, sink);
+  const [shorter, longer] = [block.later_reply, block.failed_reply].sort();
+  if (shorter !== '' && longer.startsWith(shorter))
+    sink.refuse(block, 'failed_reply', 'cannot be told from later_reply; neither may begin with the other');
   for (const rule of [...block.requests, ...block.work]) checkFrame(rule, sink);
   const requests = block.requests.map((rule) => sendingRule(effective(REQUEST, rule), sink.at(rule)));
   const work = block.work.map((rule) => sendingRule(effective(WORK, rule), sink.at(rule)));

@@ -602,6 +602,22 @@ export const NNG_REQ = block(
       when: isSet('work'),
       access: HARMLESS,
     }),
+    later_reply: text({
+      default: '',
+      text: 'A reply that begins with this is no result: the message is offered again after a pause. Empty = none.',
+      example: '!later',
+      when: isSet('work'),
+      access: HARMLESS,
+    }),
+    failed_reply: text({
+      default: '',
+      text:
+        'A reply that begins with this is no result, and its rest is the reason: the message becomes a dead letter. ' +
+        'If all messages fail, the queue pauses. Empty = none.',
+      example: '!failed',
+      when: isSet('work'),
+      access: HARMLESS,
+    }),
     queue: withAccess(HARMLESS, only(isSet('work'), QUEUE)),
   },
   { unknown: 'error', text: 'Requests from MQTT clients, answered by a local process (req0).' },

@@ -90,6 +90,8 @@ const BRIDGE_STATUS = component(
     last_unmatched: v.optional(v.nullable(TEXT)),
     dropped: INT,
     waiting: v.optional(v.object({ frames: INT, bytes: INT, spooled: INT })),
+    /** Of a bridge with `work`: the replies that were no result. */
+    replies: v.optional(v.object({ empty: INT, later: INT, failed: INT })),
     /** Messages wait for it, and none has moved for 30 s or its own timeout. `state` does not show that. */
     stalled: v.optional(FLAG),
     /** How long its oldest message has waited; 0 if there is none. */

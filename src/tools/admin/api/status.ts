@@ -29,8 +29,8 @@ const NODE = v.object({
   role: v.optional(TEXT),
   degraded: arrayOf(v.object({ part: TEXT, problem: TEXT })),
   access_warnings: v.optional(arrayOf(v.object({ key: TEXT, message: TEXT }))),
-  /** `command` puts them back into their queue. */
-  dead_letters: v.optional(arrayOf(v.object({ queue: TEXT, count: INT, command: TEXT }))),
+  /** `command` puts them back into their queue. `reason`: why the latest job of a worker has failed. */
+  dead_letters: v.optional(arrayOf(v.object({ queue: TEXT, count: INT, command: TEXT, reason: v.optional(TEXT) }))),
   ...TRIAL_STATUS.entries,
   /** The paths of the keys that a restart would take back, and of those that the open trial would. */
   not_kept: v.optional(arrayOf(arrayOf(TEXT))),
@@ -62,10 +62,11 @@ function nodeRow(parts: RouteParts): NodeJson {
     ...(cluster && { role: cluster.role }),
     degraded: (degraded?.() ?? []).map(({ part, problem }) => ({ part, problem })),
     access_warnings: config.accessWarnings?.() ?? [],
-    dead_letters: (parts.queues?.withDeadLetters() ?? []).map(({ name, deadLetters }) => ({
+    dead_letters: (parts.queues?.withDeadLetters() ?? []).map(({ name, deadLetters, user }) => ({
       queue: name,
       count: deadLetters?.length ?? 0,
       command: `tidegate ctl queue retry ${shellWord(name)}`,
+      reason: user?.lastFailure ?? undefined,
     })),
     ...(config.trialStatus?.() ?? { confirm_in_ms: null }),
     ...config.unsettled?.(),

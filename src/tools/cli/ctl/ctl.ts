@@ -72,6 +72,9 @@ async function status(work: Work): Promise<void> {
       const which = queue.startsWith('table:') ? 'the rows that the database has refused' : 'them';
       return ['dead letters', `${count} in ${queue}; to send ${which} again: ${command}`] as const;
     }),
+    ...(node.dead_letters ?? []).flatMap(({ queue, reason }) =>
+      reason ? [['last failure', `${queue}: ${reason}`] as const] : [],
+    ),
     ...(node.access_warnings ?? []).map(({ key, message }) => ['access', `${key}: ${message}`] as const),
     ...confirmFacts(node.confirm_in_ms, node.trial?.id),
     ...(node.reverted === undefined ? [] : [['taken back', node.reverted.reason] as const]),

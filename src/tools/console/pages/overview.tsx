@@ -265,7 +265,7 @@ function DeadLetters({ queues }: { readonly queues: NonNullable<NodeJson['dead_l
   if (queues.length === 0) return null;
   return (
     <ul class="plain alarms" aria-label={t('Dead letters')}>
-      {queues.map(({ queue, count: n, command }) => (
+      {queues.map(({ queue, count: n, command, reason }) => (
         <li key={queue}>
           <Badge state="warn" text={t('dead letters')} />
           <span>
@@ -277,6 +277,7 @@ function DeadLetters({ queues }: { readonly queues: NonNullable<NodeJson['dead_l
                 {t('has {n}. To retry, open its page or run', { n: count(n) })} <code>{command}</code>
               </>
             )}
+            {reason !== undefined && <div class="muted">{reason}</div>}
           </span>
         </li>
       ))}
