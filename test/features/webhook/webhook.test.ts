@@ -13,8 +13,9 @@ import { type Log, nullLog } from '../../../src/core/base/log/log.ts';
 import { Metrics } from '../../../src/core/base/metrics.ts';
 import type { BrokerEvent, ClientView } from '../../../src/core/broker/broker.ts';
 import { Message, Publication } from '../../../src/core/mqtt/message.ts';
+import { HttpClient } from '../../../src/core/outbound/http.ts';
 import type { Queue } from '../../../src/core/queue/queue.ts';
-import { base62 } from '../../../src/features/webhook/body.ts';
+import { base62, contentTypeOf } from '../../../src/features/webhook/body.ts';
 import { Webhook, type WebhookSettings } from '../../../src/features/webhook/webhook.ts';
 import { Authority, hasOpenssl } from '../../harness/certificates.ts';
 import { testQueues } from '../../harness/queues.ts';
@@ -576,4 +577,62 @@ test('a message that matches several filters is posted once', async () => {
   for (const topic of ['a/1', 'b/1']) b.broker.publish(topic, 'x');
   await b.hook.stop(20_000);
   expect(b.service.posts.map(({ body }) => body.topic)).toEqual(['a/1', 'b/1']);
+});
+
+describe('a named webhook', () => {
+  const NAMED = { name: 'chat', poolSize: 1, events: [] };
+
+  function send(hook: Webhook, rule: string, topic: string, body: string): void {
+    const result = new Publication({ kind: 'api', clientId: `rule:${rule}`, username: null, bridge: null });
+    Object.assign(result, { topic, buffer: Buffer.from(body), payloadEnd: Buffer.byteLength(body) });
+    hook.take(result);
+    result.buffer.fill(0);
+  }
+
+  test.each([500, 502, 503, 429, 401, 302, null])(
+    'keeps the order of all rules and topics, whenever the answer %s ends',
+    async (status) => {
+      const { service, hook } = await bench(NAMED);
+      const payloads = ['a', 'b', 'c', 'd'];
+      for (const failures of [1, 2, 3, 4, 7, 12, 13]) {
+        service.accepted.length = 0;
+        service.answers.push(...Array(failures).fill(status));
+        for (const payload of payloads) send(hook, payload, payload, JSON.stringify({ payload }));
+        await service.until(() => service.accepted.length === payloads.length);
+        expect(service.accepted).toEqual(payloads);
+      }
+    },
+  );
+
+  test('makes a dead letter of a message that the service refuses, and counts under its name', async () => {
+    const { service, hook, metrics } = await bench(NAMED);
+    service.verdict = (body) => (body.includes('bad') ? 400 : 200);
+    for (const payload of ['bad', 'b', 'c']) send(hook, 'r', 't', JSON.stringify({ payload }));
+    await service.until(() => service.accepted.length === 2);
+    const refused = () => metrics.value('tidegate_webhook_dropped_total', { webhook: 'chat', reason: 'refused' });
+    await expect.poll(refused).toBe(1);
+  });
+
+  test('sends the type that its headers give', async () => {
+    const { service, hook } = await bench({ ...NAMED, headers: [['Content-Type', 'text/markdown']] });
+    await hook.test(Buffer.from('{}'));
+    expect(service.posts[0].headers['content-type']).toBe('text/markdown');
+  });
+
+  test.each([
+    ['{"text":"ü"}', 'application/json'],
+    ['21.5', 'application/json'],
+    ['{boiler} is hot', 'text/plain; charset=utf-8'],
+    [Buffer.of(0xff), 'application/octet-stream'],
+  ])('gives %s the type %s', (body, type) => {
+    expect(contentTypeOf(Buffer.from(body))).toBe(type);
+  });
+
+  test('masks each secret that an answer repeats by itself', () => {
+    const headers = [['x-site', 'Bearer hush-header'] as const];
+    const http = new HttpClient({ url: 'https://chat.invalid/a/hush%2Dpath?sig=hush-query', headers });
+    expect(http.withoutSecrets('{"topic":"hush-path"} \\/a\\/hush%2Dpath hush-query, hush-header')).toBe(
+      '{"topic":"***"} \\/a\\/*** ***, ***',
+    );
+  });
 });

@@ -51,6 +51,8 @@ export const UNPROBED: readonly (readonly [RegExp, string])[] = [
     'needs several servers: see test/features/proxy/upstream',
   ],
   [/^webhook\.(pool_size|cancel_timeout|queue|proxy_url|batch\.interval)/, 'replaces the webhook, as url does'],
+  [/^webhooks\./, 'replaces that webhook: test/features/webhook/named.test.ts reloads it'],
+  [/\.(later|failed)_reply$/, 'needs a worker that says so: test/core/bridge/nng/work.test.ts reloads it'],
   [/^tables\.|^rules\.\*\.to_table/, 'shows only in a database: test/features/tables reloads it'],
   [/^(sites?|remote_changes)\./, 'needs a broker and a desk: test/features/sites reloads it'],
   [/^(record|sparkplug|http_server)\./, 'shows only through REST: see test/features and test/tools/admin'],

@@ -499,3 +499,83 @@ test('a waiting job follows a raised priority of its rule', async () => {
   await bench.supervisor.change({ ...options, work: [{ ...rule, priority: 2 }] });
   expect(bench.queues.find('nng:req:w')?.peek()?.priority).toBe(2);
 });
+
+const SAYING = { laterReply: '!later', failedReply: '!failed' };
+
+/** A worker that answers at once. Returns the jobs that it has been given. */
+async function answering(answer: (job: string) => string): Promise<string[]> {
+  const seen: string[] = [];
+  await bench.peer('rep0', 'inproc://w', { reconnectMaxMs: 60_000 }, (made) =>
+    made.onRequest?.((bytes, from, to, reply) => {
+      const job = Buffer.from(bytes.subarray(from, to)).toString();
+      seen.push(job);
+      reply(Buffer.from(answer(job)));
+    }),
+  );
+  await pass(100);
+  return seen;
+}
+async function passSeconds(seconds: number): Promise<void> {
+  for (let i = 0; i < 2 * seconds; i++) await pass(500);
+}
+const lastFailure = () => bench.queues.find('nng:req:w')?.user?.lastFailure;
+
+test('a reply is a result until a change gives its prefix a meaning', async () => {
+  const options = await start();
+  await answering(() => '!failed: no');
+  await queue('a');
+  await bench.supervisor.apply([{ ...options, ...SAYING }]);
+  await queue('b');
+  expect([results(), queued()]).toEqual([['!failed: no'], 1]);
+});
+
+test.each(['none', 'topic'] as const)('jobs that come "later" for five minutes are kept, with order = %s', async (order) => {
+  await start({ ...SAYING, order });
+  let isAway = true;
+  const jobs = ['a1', 'b1', 'a2', 'b2', 'a3'];
+  await queue(...jobs);
+  const seen = await answering((job) => (isAway ? '!later no database' : job));
+  await passSeconds(300);
+  expect([queued(), deadLetters(), lastFailure()]).toEqual([5, 0, expect.stringContaining('later: "no database"')]);
+  expect(seen.length).toBeLessThan(200);
+  isAway = false;
+  await passSeconds(40);
+  expect([results().toSorted(), lastFailure()]).toEqual([jobs.toSorted(), null]);
+  if (order === 'topic') expect(results().filter((job) => job[0] === 'a')).toEqual(['a1', 'a2', 'a3']);
+});
+
+test.each(['none', 'topic'] as const)('failed jobs become dead letters with their reason, with order = %s', async (order) => {
+  await start({ ...SAYING, order });
+  await queue('a1', 'a-bad', 'a-worse', 'a2', 'a3');
+  await answering((job) => (job.includes('-') ? `!failed: ${job}\n\x1b[2J${'ü'.repeat(500)}` : job === 'a3' ? '' : job));
+  await passSeconds(120);
+  expect([results(), queued(), deadLetters()]).toEqual([['a1', 'a2'], 0, 2]);
+  expect(lastFailure()).toMatch(/^a message to "job\/a": the worker says failed: "a-\w+ \[2Jü{90,99}\.\.\."$/);
+  expect(bench.supervisor.get('req', 'w')?.replies).toMatchObject({ empty: 1, later: 0 });
+});
+
+test.each([
+  ['none', 0],
+  ['topic', 3],
+] as const)('if all jobs fail for ten minutes with order = %s, the queue keeps all but %i', async (order, dead) => {
+  await start({ ...SAYING, order });
+  let isBroken = true;
+  await queue(...Array.from({ length: 50 }, (_, i) => `a${i}`));
+  await answering((job) => (isBroken ? '!failed' : job));
+  await passSeconds(600);
+  expect([queued(), deadLetters(), lastFailure()]).toEqual([50 - dead, dead, expect.stringMatching(/says failed$/)]);
+  isBroken = false;
+  await passSeconds(40);
+  expect(results()).toHaveLength(50 - dead);
+});
+
+test('a "later" that comes after the timeout is no result', async () => {
+  await start(SAYING);
+  await queue('a');
+  const one = await worker();
+  for (let i = 0; i < 5; i++) await pass(TIMEOUT_MS / 4);
+  await one.reply('a', '!later');
+  await passSeconds(10);
+  await one.reply('a');
+  expect(results()).toEqual(['A']);
+});

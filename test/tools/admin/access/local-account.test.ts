@@ -91,10 +91,12 @@ const BUSY_SITE = (hook: number): string => `listeners.tcp.bind = "127.0.0.1:0",
     url = "http://127.0.0.1:${hook}/services/hush-path?token=hush-query", headers.authorization = hush-header
     events = [{ event = on_message_publish, topic = "a/#" }]
   }
+  webhooks.chat { url = "http://127.0.0.1:${hook}/hush-chat?sig=hush-sig", headers.x-site = hush-site }
+  rules.tell { from = ["a/#"], to_webhook = chat }
   tracing.url = "http://127.0.0.1:${hook}/hush-collector"`;
 /** What the parameters of a path name there, by the level before them. */
 const NAMES: Readonly<Record<string, readonly string[]>> = {
-  queues: ['mqtt:up', 'webhook', 'client:away', 'table:points'],
+  queues: ['mqtt:up', 'webhook', 'webhook:chat', 'client:away', 'table:points'],
   bridges: ['up', 'out', 'far', 'near'],
   switch: ['up'],
   rules: ['r'],
@@ -144,7 +146,7 @@ describe.skipIf(NOT_ROOT !== '')(`a second account of the machine${NOT_ROOT}`, (
     await device.publish('$delayed/999/a/2', 'hush-later');
     const publish = async (): Promise<void> => void (await device.publish('a/1', '{"t":2,"word":"hush"}'));
     await publish();
-    for (const queue of ['webhook', 'table:points'])
+    for (const queue of ['webhook', 'webhook:chat', 'table:points'])
       await expect.poll(async () => (await site.call('GET', `/queues/${queue}`)).data.problem).toContain('Cannot POST');
     const state = async (): Promise<unknown[]> => [
       site.config,
