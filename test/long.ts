@@ -11,6 +11,7 @@ export const HEAVY: readonly string[] = [
   'test/e2e/{conversations,nng-backpressure,nng-stored,orderly-stop}.test.ts',
   'test/gateway/absent-sessions.test.ts',
   'test/features/tables/column-times.test.ts',
+  'test/features/webhook/phone.test.ts',
   'test/gateway/{probation,restarts,stalls/peers,stalls/waiting}.test.ts',
   'test/tools/library/aedes/programs.test.ts',
   'test/tools/library/nng/programs.test.ts',

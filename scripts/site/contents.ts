@@ -11,9 +11,9 @@ const within = (folder: string, names: string): string[] => names.split(' ').map
 export const CHAPTERS: readonly Chapter[] = [
   { title: 'Start', pages: ['index', 'contents', ...within('start', 'getting-started service containers moving-in')] },
   {
-    title: 'Eleven jobs',
+    title: 'Twelve jobs',
     pages: [
-      ...within('jobs', 'databases alarms central-broker analytics deadlines control'),
+      ...within('jobs', 'databases alarms phone central-broker analytics deadlines control'),
       ...within('jobs', 'cameras meters shifts bytes whole-site'),
     ],
   },
@@ -36,7 +36,7 @@ export const CHAPTERS: readonly Chapter[] = [
     title: 'Reference',
     pages: [
       ...within('reference', 'config cli rest metrics errors sys message-json batch-format'),
-      ...within('reference', 'nng-bridges mqtt-bridges outbound tables'),
+      ...within('reference', 'nng-bridges mqtt-bridges outbound tables webhook-details worker-details job-details'),
       ...within('reference', 'exceptions queue-details backlogs store-details limits'),
       ...within('reference', 'logins rights change-details backup-details diagnostics'),
       ...within('reference', 'platforms from-mosquitto from-nanomq from-nginx interop'),

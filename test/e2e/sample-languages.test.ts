@@ -1,5 +1,6 @@
 // The samples that exist in Python, C and TypeScript, with their configurations and the real libraries.
-import { describe, expect, test } from 'vitest';
+import { writeFileSync } from 'node:fs';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { DRAFTS } from '../../src/tools/cli/init/drafts.ts';
 import { BAD_PAYLOADS, burstOf, LANGUAGES, SampleSite, sampleText } from '../harness/samples.ts';
 
@@ -24,18 +25,33 @@ for (const { extension, needs, missing } of LANGUAGES)
       await expect.poll(() => subscriber.lines.slice(2 + BAD_PAYLOADS.length), SOON).toEqual(burstOf('sensor/a 1'));
     });
 
-    test('the worker converts, and gives no result for a bad payload', async () => {
+    test('the worker converts, and makes a dead letter of a bad payload', async () => {
       const site = await SampleSite.start(DRAFTS.worker.text);
       const results = await site.watch('result/kitchen');
       const payloads = ['25\r\n', '25\0', '25\n'.padEnd(100, '\0'), '\0', ...BAD_PAYLOADS, ...burstOf('100')];
       await site.burst('sensor/kitchen', payloads);
       site.run(`worker/worker.${extension}`);
       await expect.poll(() => results.map(({ text }) => text), SOON).toEqual(['77', '77', '77', ...burstOf('212')]);
-      expect(site.gateway.gateway.bridges.get('req', 'worker')).toMatchObject({
-        rules: [{ forwarded: payloads.length }],
-        waiting: { spooled: 0 },
-        disconnects: 0,
-      });
+      const bad = BAD_PAYLOADS.length + 1;
+      await expect
+        .poll(() => site.gateway.gateway.bridges.get('req', 'worker'), SOON)
+        .toMatchObject({
+          rules: [{ forwarded: payloads.length - bad, dropped: { 'dead-letter': bad } }],
+          waiting: { spooled: 0 },
+          disconnects: 0,
+        });
+    });
+
+    test('the worker says "later" until its offset can be read', async () => {
+      const site = await SampleSite.start(DRAFTS.worker.text);
+      const results = await site.watch('result/kitchen');
+      vi.stubEnv('OFFSET_FILE', `${site.folder}/offset`);
+      onTestFinished(() => void vi.unstubAllEnvs());
+      await site.burst('sensor/kitchen', ['20']);
+      site.run(`worker/worker.${extension}`);
+      await expect.poll(() => site.gateway.gateway.bridges.get('req', 'worker')?.replies?.later, SOON).toBeGreaterThan(3);
+      writeFileSync(`${site.folder}/offset`, '5\n');
+      await expect.poll(() => results.map(({ text }) => text), SOON).toEqual(['77']);
     });
   });
 

@@ -15,6 +15,5 @@ with pynng.Rep0(recv_max_size=0) as socket:
             centidegrees, humidity, millivolts = READING.unpack(socket.recv_msg().bytes)
             reply = json.dumps({"temperature": centidegrees / 100, "humidity": humidity, "battery": millivolts / 1000})
         except struct.error as error:
-            print(error, flush=True)
-            reply = ""  # Reply to every request. An empty reply publishes nothing.
+            reply = f"!failed {error}"  # The bridge's failed_reply makes the reading a dead letter.
         socket.send(reply.encode())

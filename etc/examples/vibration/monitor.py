@@ -26,7 +26,8 @@ with pynng.Rep0(recv_max_size=0) as socket:
     while True:
         try:
             reply = json.dumps(analyse(socket.recv_msg().bytes)).encode()
-        except ValueError as error:
-            print(error, flush=True)
-            reply = b""  # Reply to every request. An empty reply publishes nothing.
+        except ValueError as error:  # The block is bad.
+            reply = f"!failed {error}".encode()
+        except OSError as error:  # A service that analyse() calls is away.
+            reply = f"!later {error}".encode()
         socket.send(reply)

@@ -1,5 +1,6 @@
 /* Converts °C to °F, for the gateway of `tidegate init worker`. For NNG 1.11 or 2: cc -o worker worker.c -lnng
  * Usage: worker [ADDRESS]
+ * If the variable OFFSET_FILE names a file, the number in it is added to each reading.
  * It also reads binary payloads behind their topic, if you add this rule to the bridge's `work`:
  *   { local_topic = "packed/+", frame = topic, nng_delimiter = "#", result_topic = "result/{1}" } */
 #include <math.h>
@@ -34,6 +35,18 @@ static double read_packed(const char *frame, size_t size) {
   return (int16_t) (payload[0] << 8 | payload[1]) / 100.0;
 }
 
+/* Stands for anything that may be away for a while, such as a database. Returns NAN if it is. */
+static double read_offset(void) {
+  const char *path = getenv("OFFSET_FILE");
+  if (path == NULL) return 0;
+  FILE *file = fopen(path, "r");
+  if (file == NULL) return NAN;
+  double offset;
+  if (fscanf(file, "%lf", &offset) != 1) offset = NAN;
+  fclose(file);
+  return offset;
+}
+
 int main(int argc, char **argv) {
 #if NNG_MAJOR_VERSION >= 2
   nng_init(NULL);
@@ -48,12 +61,15 @@ int main(int argc, char **argv) {
     const char *frame = nng_msg_body(request);
     size_t size = nng_msg_len(request);
     int is_packed = size >= strlen(PACKED) && memcmp(frame, PACKED, strlen(PACKED)) == 0;
-    double fahrenheit = (is_packed ? read_packed(frame, size) : read_text(frame, size)) * 1.8 + 32;
+    double offset = read_offset();
+    double fahrenheit = ((is_packed ? read_packed(frame, size) : read_text(frame, size)) + offset) * 1.8 + 32;
     nng_msg_free(request);
-    /* Reply to every request. An empty reply publishes nothing. */
+    /* Reply to every request. After !later the job comes again, and after !failed it becomes a dead letter. */
     char reply[64];
-    int length = isfinite(fahrenheit) ? snprintf(reply, sizeof reply, "%g", fahrenheit) : 0;
-    error = nng_send(socket, reply, (size_t) length, 0);
+    if (isnan(offset)) strcpy(reply, "!later cannot read the offset");
+    else if (!isfinite(fahrenheit)) strcpy(reply, "!failed not a number");
+    else snprintf(reply, sizeof reply, "%g", fahrenheit);
+    error = nng_send(socket, reply, strlen(reply), 0);
   }
   fprintf(stderr, "%s: %s\n", address, nng_strerror(error));
   return 1;

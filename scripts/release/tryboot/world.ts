@@ -32,9 +32,10 @@ let sentCount = 0;
 export const say = (text: string): void => console.log(`tryboot: ${text}`);
 export const read = (name: string): string => readFileSync(path.resolve(desk, name), 'utf8');
 
-/** The first block of a guide that contains `text`. */
+/** The first block of a guide, or of its rarer cases, that contains `text`. */
 export function blockOf(page: string, text: string): string {
-  const blocks = [...read(`${ROOT}/docs/jobs/${page}`).matchAll(/^```\w+\n([\s\S]*?)^```$/gm)];
+  const guide = read(`${ROOT}/docs/jobs/${page}`) + read(`${ROOT}/docs/reference/job-details.md`);
+  const blocks = [...guide.matchAll(/^```\w+\n([\s\S]*?)^```$/gm)];
   const found = blocks.find(([, body]) => body.includes(text));
   if (found === undefined) throw new Error(`${page} has no block with ${text}`);
   return found[1];

@@ -55,7 +55,7 @@ it('each service gets the alarms and all-clears once and in order, through an ou
   const ctl = (...words: string[]) =>
     promisify(execFile)(process.execPath, [program.main, 'ctl', '-c', 'kill.conf', ...words], { cwd: gateway.folder });
   await expect(ctl('webhook', 'test', 'Slack')).rejects.toMatchObject({ stdout: 'status 502: cannot POST /***\n' });
-  await expect.poll(() => gateway.log, PATIENT).toMatch(/HOOK-DOWN.*webhook=Slack.*status 502: cannot POST/);
+  await expect.poll(() => gateway.log, PATIENT).toMatch(/HOOK-DOWN.*"webhook":"Slack".*status 502: cannot POST/);
   expect(gateway.log).not.toContain('hush');
 
   await gateway.kill();

@@ -71,6 +71,7 @@ export class Evidence {
    */
   private contested = false;
   private lastFailure: DeliveryFailure | null = null;
+  private lastFailureStep = 0;
   /** For the failure `failed`, such as HTTP 500: when it last happened, and from when it may condemn a message. */
   private readonly errors = { lastMs: Number.NEGATIVE_INFINITY, finalMs: 0 };
   private unstableUntilMs = 0;
@@ -120,7 +121,8 @@ export class Evidence {
     if (this.busyKinds.size > 0) this.busyKinds.delete(kindOf(entry));
     if (this.deniedKinds.size > 0) this.deniedKinds.delete(kindOf(entry));
     if (failure === null) {
-      this.contested = anyDeferred && this.lastFailure !== 'busy';
+      // A message that has failed while this one was in flight may be on its retry by now, and so not deferred.
+      this.contested = (anyDeferred || step < this.lastFailureStep) && this.lastFailure !== 'busy';
       this.witnessStep = Math.max(this.witnessStep, step);
       witnessSequences[entry.priority] = Math.max(witnessSequences[entry.priority] ?? 0, entry.sequence);
       return;
@@ -170,6 +172,7 @@ export class Evidence {
       dueMs: struck ? this.clock.mono() + pauseMs(strikes) : 0,
     };
     this.lastFailure = failure;
+    this.lastFailureStep = step;
     if (!busy) this.passedInARow = 0;
     if (failure === 'closed' && !explained) this.unexplainedStep = step;
     if (failure === 'failed') this.noteError();

@@ -556,7 +556,7 @@ test.each(['none', 'topic'] as const)('failed jobs become dead letters with thei
 
 test.each([
   ['none', 0],
-  ['topic', 3],
+  ['topic', 2],
 ] as const)('if all jobs fail for ten minutes with order = %s, the queue keeps all but %i', async (order, dead) => {
   await start({ ...SAYING, order });
   let isBroken = true;
