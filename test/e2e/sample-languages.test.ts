@@ -49,7 +49,9 @@ for (const { extension, needs, missing } of LANGUAGES)
       onTestFinished(() => void vi.unstubAllEnvs());
       await site.burst('sensor/kitchen', ['20']);
       site.run(`worker/worker.${extension}`);
-      await expect.poll(() => site.gateway.gateway.bridges.get('req', 'worker')?.replies?.later, SOON).toBeGreaterThan(3);
+      await expect
+        .poll(() => site.gateway.gateway.bridges.get('req', 'worker')?.replies?.later, SOON)
+        .toBeGreaterThan(3);
       writeFileSync(`${site.folder}/offset`, '5\n');
       await expect.poll(() => results.map(({ text }) => text), SOON).toEqual(['77']);
     });

@@ -24,7 +24,8 @@ function json(body: string, type: string) {
 
 function cardText(body: string, type: string): string | undefined {
   const { type: kind, attachments: [card] = [] } = json(body, type);
-  const isCard = card?.contentType === 'application/vnd.microsoft.card.adaptive' && card.content.type === 'AdaptiveCard';
+  const isCard =
+    card?.contentType === 'application/vnd.microsoft.card.adaptive' && card.content.type === 'AdaptiveCard';
   return kind === 'message' && isCard && Buffer.byteLength(body) <= 28_000 ? card.content.body[0].text : undefined;
 }
 

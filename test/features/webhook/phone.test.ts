@@ -15,7 +15,8 @@ const PATIENT = { timeout: 60_000 };
 
 /** The line that makes the body for a service. */
 function lineOf(service: string): string {
-  const pattern = service === 'ntfy' ? /^ {2}(value = .*)$/m : new RegExp(`^\\| ${service} \\|.*\`(set .*)\` \\|$`, 'm');
+  const pattern =
+    service === 'ntfy' ? /^ {2}(value = .*)$/m : new RegExp(`^\\| ${service} \\|.*\`(set .*)\` \\|$`, 'm');
   return pattern.exec(PAGE)?.[1] ?? '';
 }
 

@@ -529,30 +529,38 @@ test('a reply is a result until a change gives its prefix a meaning', async () =
   expect([results(), queued()]).toEqual([['!failed: no'], 1]);
 });
 
-test.each(['none', 'topic'] as const)('jobs that come "later" for five minutes are kept, with order = %s', async (order) => {
-  await start({ ...SAYING, order });
-  let isAway = true;
-  const jobs = ['a1', 'b1', 'a2', 'b2', 'a3'];
-  await queue(...jobs);
-  const seen = await answering((job) => (isAway ? '!later no database' : job));
-  await passSeconds(300);
-  expect([queued(), deadLetters(), lastFailure()]).toEqual([5, 0, expect.stringContaining('later: "no database"')]);
-  expect(seen.length).toBeLessThan(200);
-  isAway = false;
-  await passSeconds(40);
-  expect([results().toSorted(), lastFailure()]).toEqual([jobs.toSorted(), null]);
-  if (order === 'topic') expect(results().filter((job) => job[0] === 'a')).toEqual(['a1', 'a2', 'a3']);
-});
+test.each(['none', 'topic'] as const)(
+  'jobs that come "later" for five minutes are kept, with order = %s',
+  async (order) => {
+    await start({ ...SAYING, order });
+    let isAway = true;
+    const jobs = ['a1', 'b1', 'a2', 'b2', 'a3'];
+    await queue(...jobs);
+    const seen = await answering((job) => (isAway ? '!later no database' : job));
+    await passSeconds(300);
+    expect([queued(), deadLetters(), lastFailure()]).toEqual([5, 0, expect.stringContaining('later: "no database"')]);
+    expect(seen.length).toBeLessThan(200);
+    isAway = false;
+    await passSeconds(40);
+    expect([results().toSorted(), lastFailure()]).toEqual([jobs.toSorted(), null]);
+    if (order === 'topic') expect(results().filter((job) => job[0] === 'a')).toEqual(['a1', 'a2', 'a3']);
+  },
+);
 
-test.each(['none', 'topic'] as const)('failed jobs become dead letters with their reason, with order = %s', async (order) => {
-  await start({ ...SAYING, order });
-  await queue('a1', 'a-bad', 'a-worse', 'a2', 'a3');
-  await answering((job) => (job.includes('-') ? `!failed: ${job}\n\x1b[2J${'ü'.repeat(500)}` : job === 'a3' ? '' : job));
-  await passSeconds(120);
-  expect([results(), queued(), deadLetters()]).toEqual([['a1', 'a2'], 0, 2]);
-  expect(lastFailure()).toMatch(/^a message to "job\/a": the worker says failed: "a-\w+ \[2Jü{90,99}\.\.\."$/);
-  expect(bench.supervisor.get('req', 'w')?.replies).toMatchObject({ empty: 1, later: 0 });
-});
+test.each(['none', 'topic'] as const)(
+  'failed jobs become dead letters with their reason, with order = %s',
+  async (order) => {
+    await start({ ...SAYING, order });
+    await queue('a1', 'a-bad', 'a-worse', 'a2', 'a3');
+    await answering((job) =>
+      job.includes('-') ? `!failed: ${job}\n\x1b[2J${'ü'.repeat(500)}` : job === 'a3' ? '' : job,
+    );
+    await passSeconds(120);
+    expect([results(), queued(), deadLetters()]).toEqual([['a1', 'a2'], 0, 2]);
+    expect(lastFailure()).toMatch(/^a message to "job\/a": the worker says failed: "a-\w+ \[2Jü{90,99}\.\.\."$/);
+    expect(bench.supervisor.get('req', 'w')?.replies).toMatchObject({ empty: 1, later: 0 });
+  },
+);
 
 test.each([
   ['none', 0],
