@@ -1,4 +1,5 @@
-// Each kind of receiver: the keys that it needs, and its far end. All but the holders take the topics in/#.
+// Each kind of receiver: the keys that it needs, and its far end. All but the holders take the topics in/#, or
+// those below another `root`.
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { createServer as createHttpServer } from 'node:http';
@@ -175,10 +176,10 @@ async function webhook(got: Got): Promise<FarEnd> {
   };
 }
 
-function table(got: Got): FarEnd {
+function table(got: Got, root = 'in'): FarEnd {
   let last = 0;
   return {
-    conf: 'tables.t.path = "{dir}/rows.db", rules.store { from = ["in/#"], to_table = t }',
+    conf: `tables.t.path = "{dir}/rows.db", rules.store { from = ["${root}/#"], to_table = t }`,
     arrive: async () => {},
     leave: async () => {},
     look({ folder }) {
@@ -198,12 +199,13 @@ function table(got: Got): FarEnd {
   };
 }
 
-const WORK = 'bridges.nng.req.w { enable = true, req_url = "ipc://{dir}/rep0", work = [{ local_topic = "in/#" }] }';
+const work = (root: string): string =>
+  `bridges.nng.req.w { enable = true, req_url = "ipc://{dir}/rep0", work = [{ local_topic = "${root}/#" }] }`;
 const SPOOL = `bridges.nng.push.p { enable = true, push_url = "ipc://{dir}/pull0", spool = 1GB
   forwards = [{ local_topic = "in/#", frame = payload }] }`;
 
-const PUSH = `bridges.nng.push.plain { enable = true, push_url = "ipc://{dir}/plain"
-  forwards = [{ local_topic = "in/#", frame = payload }] }`;
+const push = (root: string): string => `bridges.nng.push.plain { enable = true, push_url = "ipc://{dir}/plain"
+  forwards = [{ local_topic = "${root}/#", frame = payload }] }`;
 
 function reading(got: Got): (socket: NngSocket<'pull0'>) => Promise<void> {
   return async (socket) => {
@@ -211,14 +213,14 @@ function reading(got: Got): (socket: NngSocket<'pull0'>) => Promise<void> {
   };
 }
 
-export const FAR_ENDS: Readonly<Record<ReceiverKind, (got: Got) => FarEnd | Promise<FarEnd>>> = {
+export const FAR_ENDS: Readonly<Record<ReceiverKind, (got: Got, root?: string) => FarEnd | Promise<FarEnd>>> = {
   subscriber: (got) => subscriber(got, 'subscriber', 'in/#', 5, false),
-  session: (got) => subscriber(got, 'session', 'in/#', 4, true),
+  session: (got, root = 'in') => subscriber(got, `session of ${root}`, `${root}/#`, 4, true),
   group: (got) => subscriber(got, 'member', '$share/g/in/#', 5, true),
   uplink,
-  worker: (got) => nngPeer('rep0', WORK, (socket) => socket.serve((frame) => got(`${frame}`))),
+  worker: (got, root = 'in') => nngPeer('rep0', work(root), (socket) => socket.serve((frame) => got(`${frame}`))),
   spool: (got) => nngPeer('pull0', SPOOL, reading(got)),
-  push: (got) => nngPeer('pull0', PUSH, reading(got), 'plain'),
+  push: (got, root = 'in') => nngPeer('pull0', push(root), reading(got), 'plain'),
   slow: (got) => subscriber(got, 'slow', 'side/slow', 5, true, true),
   abandoned: (got) => subscriber(got, 'abandoned', 'side/abandoned', 4, true),
   denied: denying,

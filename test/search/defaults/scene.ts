@@ -4,7 +4,9 @@ import { Random } from '../../harness/random.ts';
 
 export const SOURCES = ['device', 'each', 'box', 'remote', 'rep', 'pull', 'sub'] as const;
 export const RECEIVERS = ['subscriber', 'session', 'group', 'uplink', 'worker', 'spool', 'webhook', 'table'] as const;
-export type SourceKind = (typeof SOURCES)[number];
+/** These can send pictures. A rule parses only so much JSON. */
+export const FLOODERS = ['device', 'box', 'remote', 'rep', 'pull', 'sub', 'pair', 'results'] as const;
+export type SourceKind = (typeof SOURCES)[number] | (typeof FLOODERS)[number];
 /** These hold spare room, and take the topic side/<kind> only. */
 export const HOLDERS = ['slow', 'abandoned', 'denied'] as const;
 export type HolderKind = (typeof HOLDERS)[number];
@@ -44,6 +46,18 @@ function drawOutage(seed: number): Scene {
     if (random.below(4) === 0) steps.push({ kind: random.pick(['stop', 'kill']) });
   }
   return { hasStore: true, roomBytes: SMALL_ROOM_BYTES, receivers: ['uplink', ...holders], steps };
+}
+
+/** The uplink is away while one source sends a few times what the store holds. Seeds take the sources in turn. */
+export function drawFlood(seed: number): Scene {
+  const random = new Random(seed);
+  const receivers = random.pick<ReceiverKind[]>([['uplink'], ['uplink', 'session']]);
+  const roomBytes = random.pick([1, 2, 4]) * SMALL_ROOM_BYTES;
+  const bytes = random.pick([2000, 20_000, 200_000]);
+  const count = Math.floor((random.pick([1.2, 2]) * roomBytes) / bytes);
+  const steps: Step[] = receivers.map((receiver) => ({ kind: 'leave', receiver }));
+  steps.push({ kind: 'burst', source: FLOODERS[seed % FLOODERS.length], count, bytes });
+  return { hasStore: true, roomBytes, receivers, steps };
 }
 
 /** @param mostCount the longest burst */

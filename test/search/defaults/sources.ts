@@ -84,17 +84,40 @@ async function remote(): Promise<Source> {
   };
 }
 
+const PEER_OF = { pull: 'push0', sub: 'pub0', pair: 'pair0' } as const;
+
+async function witnessAt(port: number): Promise<TestClient> {
+  const witness = new TestClient(port);
+  await witness.connect('witness');
+  await witness.subscribe('end');
+  return witness;
+}
+
+/** A worker whose results are the payloads. Its jobs are their numbers, and a last job shows that all are done. */
+const RESULTS: Source = {
+  conf: `bridges.nng.req.results { enable = true, req_url = "ipc://{dir}/results"
+    work = [{ local_topic = number, result_topic = "in/results" }, { local_topic = last, result_topic = end }] }`,
+  async send(payloads, { port, folder }) {
+    const witness = await witnessAt(port);
+    await publishAll(port, 'number', Object.keys(payloads));
+    await publishAll(port, 'last', ['last']);
+    const socket = await dial('rep0', `ipc://${folder}/results`);
+    void socket.serve((job) => payloads[Number(`${job}`)] ?? 'end');
+    await until(() => witness.messages.length > 0);
+    await Promise.all([socket.close(), witness.end()]);
+  },
+};
+
 /** A process whose frames nothing acknowledges. A last frame on another topic shows that all have been read. */
-function frames(type: 'pull' | 'sub'): Source {
+function frames(type: 'pull' | 'sub' | 'pair'): Source {
   return {
     conf: `bridges.nng.${type}.${type} { enable = true, ${type}_url = "ipc://{dir}/${type}"
+      ${type === 'pair' ? 'protocol = pair0' : ''}
       subscription = [{ nng_delimiter = "#", qos = 1 }] }`,
     async send(payloads, { port, folder }) {
-      const witness = new TestClient(port);
-      await witness.connect('witness');
-      await witness.subscribe('end');
+      const witness = await witnessAt(port);
       const url = `ipc://${folder}/${type}`;
-      const socket = await (type === 'pull' ? dial('push0', url) : dial('pub0', url, { overflow: 'block' }));
+      const socket = await dial(PEER_OF[type], url, { overflow: 'block' });
       await socket.connected();
       for (const payload of payloads) await socket.send(`in/${type}#${payload}`);
       await socket.send('end#end');
@@ -133,4 +156,6 @@ export const MAKE_SOURCE: Readonly<Record<SourceKind, () => Source | Promise<Sou
   rep: () => REP,
   pull: () => frames('pull'),
   sub: () => frames('sub'),
+  pair: () => frames('pair'),
+  results: () => RESULTS,
 };

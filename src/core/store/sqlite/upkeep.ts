@@ -48,6 +48,8 @@ export class Upkeep {
   private timer: NodeJS.Timeout | null = null;
   private full = false;
   private roomBytes = 0;
+  /** The size of the write-ahead log, and what the disk has left for it. */
+  private logRoomBytes = Number.POSITIVE_INFINITY;
   private ioFile: string | null = '/proc/thread-self/io';
   private countedBytes = 0;
   private checkpoints = 0;
@@ -75,6 +77,10 @@ export class Upkeep {
     this.countedBytes += bytes;
     this.lastWorkMs = performance.now();
     if (this.timer === null) this.timer = after(() => this.idle(), IDLE_MS);
+    const { logRoomBytes } = this;
+    // Checkpoints make the log begin again. On a tight disk, it must not grow into the room that queues count on.
+    const isTight = logRoomBytes < 2 * this.options.checkpointBytes;
+    if (isTight && this.written() - this.writtenAtCheckpoint >= logRoomBytes / 2) this.tryCheckpoint();
   }
 
   /** Call after a failed batch. */
@@ -87,12 +93,13 @@ export class Upkeep {
   space(): Space {
     const databaseBytes = this.read(this.pages) * this.opened.pageBytes;
     const freeBytes = this.read(this.freePages) * this.opened.pageBytes;
-    const disk = this.updateFullness(databaseBytes - freeBytes, freeBytes);
+    const walBytes = this.sizeOf(`${this.path}-wal`);
+    const disk = this.updateFullness(databaseBytes - freeBytes, freeBytes, walBytes);
     return {
       databaseBytes,
       freeBytes,
       roomBytes: this.roomBytes,
-      walBytes: this.walBytes(),
+      walBytes,
       writtenBytes: this.written(),
       checkpoints: this.checkpoints,
       full: this.full,
@@ -151,8 +158,8 @@ export class Upkeep {
     }
   }
 
-  private walBytes(): number {
-    return statSync(`${this.path}-wal`, { throwIfNoEntry: false })?.size ?? 0;
+  private sizeOf(path: string): number {
+    return statSync(path, { throwIfNoEntry: false })?.size ?? 0;
   }
 
   /** Bytes written by this thread; estimated as twice the batch bytes if the system does not count them. */
@@ -173,7 +180,11 @@ export class Upkeep {
    * The store is full when it reaches max_size, or when the disk has only the reserve left. To avoid flapping, it stays
    * full until it is below 95 % of max_size and the disk has 1.25 times the reserve free.
    */
-  private updateFullness(usedBytes: number, freeBytes: number): Pick<Space, 'diskFull' | 'diskLimits'> {
+  private updateFullness(
+    usedBytes: number,
+    freeBytes: number,
+    walBytes: number,
+  ): Pick<Space, 'diskFull' | 'diskLimits'> {
     const limit = this.options.maxSize * (this.full ? REOPEN_PART : 1);
     const disk = roomIn(dirname(this.path));
     const reserve = Math.min(RESERVE_BYTES, disk.totalBytes / 10) * (this.full ? 1.25 : 1);
@@ -181,9 +192,12 @@ export class Upkeep {
     // Free pages inside the file are used first, but the write-ahead log needs the reserve.
     const diskFull = spareBytes < 0 && (freeBytes < reserve || spareBytes < -reserve / 2);
     this.full = usedBytes >= limit || diskFull || !this.user.isPrepared();
-    this.roomBytes = Math.max(0, Math.min(this.options.maxSize - usedBytes, spareBytes + freeBytes));
+    // New pages are only in the log at first. The next checkpoint needs room for them in the file too.
+    const leftBytes = spareBytes - Math.max(0, usedBytes + freeBytes - this.sizeOf(this.path));
+    this.roomBytes = Math.max(0, Math.min(this.options.maxSize - usedBytes, leftBytes + freeBytes));
+    this.logRoomBytes = walBytes + Math.max(0, leftBytes);
     if (this.full) this.pollSoon();
-    return { diskFull, diskLimits: spareBytes + freeBytes < this.options.maxSize - usedBytes };
+    return { diskFull, diskLimits: leftBytes + freeBytes < this.options.maxSize - usedBytes };
   }
 
   /** Polls again soon, since nothing else would notice freed space. */
