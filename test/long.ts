@@ -8,7 +8,7 @@ export const HEAVY: readonly string[] = [
   'test/core/broker/{session/absent,session/allocation,session/large,session/persistence,session/refusal}.test.ts',
   'test/gateway/config/text/hocon.test.ts',
   'test/docs/examples.test.ts',
-  'test/e2e/{conversations,nng-backpressure,nng-stored,orderly-stop}.test.ts',
+  'test/e2e/{conversations,nng-backpressure,nng-last-frames,nng-stored,orderly-stop}.test.ts',
   'test/gateway/absent-sessions.test.ts',
   'test/features/tables/column-times.test.ts',
   'test/features/webhook/phone.test.ts',
@@ -41,7 +41,7 @@ export const GATES: readonly string[] = [
   'test/gateway/{books,pairs,queues,reloads,stored-state}.test.ts',
   'test/search/releases/storms.test.ts',
   'test/search/remotes/{remotes,values}.test.ts',
-  'test/search/defaults/defaults.test.ts',
+  'test/search/defaults/{defaults,flood}.test.ts',
   // Rights.
   'test/gateway/identity.test.ts',
   'test/gateway/config/import-safe.test.ts',

@@ -1,8 +1,10 @@
 // A push or pair without `qos` or `spool` keeps acknowledged messages in the store's spare room.
 import { afterAll, expect, onTestFinished, test } from 'vitest';
+import type { Hold } from '../../src/core/mqtt/message.ts';
 import type { Admitted } from '../../src/core/mqtt/outcome.ts';
 import { dial } from '../../src/tools/library/nng/nng.ts';
 import { Site } from '../gateway/site.ts';
+import { TestClient } from '../harness/client.ts';
 import { gatewayProgram, KillGateway } from '../harness/kill-gateway.ts';
 import { canMount, TestDisk } from '../harness/mounts.ts';
 import { HELLO } from '../harness/raw-sp.ts';
@@ -40,6 +42,25 @@ async function started(conf: string): Promise<Site> {
   onTestFinished(() => site.remove());
   await site.start(conf);
   return site;
+}
+
+async function fillStore({ gateway: { broker } }: Site): Promise<void> {
+  const filler = broker.attach({ clientId: 'c', username: null, kind: 'api', bridge: null, trusted: true });
+  for (let i = 0; broker.journal.accepting; i++) {
+    filler.publish(`kept/${i}`, Buffer.alloc(100_000), 0, 100_000, 1, true);
+    await new Promise<void>((resolve) => broker.journal.whenDurable(resolve));
+  }
+}
+
+async function hungPuller(site: Site): Promise<Puller> {
+  const puller = new Puller(`${site.folder}/w`);
+  onTestFinished(() => puller.close());
+  puller.dial();
+  await until(() => puller.isConnected && site.gateway.bridges.list()[0].peers.length === 1);
+  await publishAll(site.gateway.bound[0].port, 'in/a', ['0']);
+  await until(() => puller.got.length === 1 && site.gateway.bridges.list()[0].waiting?.spooled === 0);
+  puller.pace = 'hung';
+  return puller;
 }
 
 test.for([
@@ -144,17 +165,62 @@ test.for([
   const site = await started(confOf(type, 'persistence.max_size = 4MB,'));
   const { bound, broker } = site.gateway;
   if (stored > 0) await publishAll(bound[0].port, 'in/a', numbers(stored));
-  const filler = broker.attach({ clientId: 'c', username: null, kind: 'api', bridge: null, trusted: true });
-  for (let i = 0; broker.journal.accepting; i++) {
-    filler.publish(`kept/${i}`, Buffer.alloc(100_000), 0, 100_000, 1, true);
-    await new Promise<void>((resolve) => broker.journal.whenDurable(resolve));
-  }
+  await fillStore(site);
   await publishAll(bound[0].port, 'in/a', numbers(20, stored));
   const got = await worker(type, site.folder);
   const pictures = numbers(15, stored + 20).map((text) => text.padEnd(50_000));
   await publishAll(bound[0].port, 'in/a', pictures);
   await untilCount(() => got.length, stored + 35);
   expect([got, broker.journal.accepting]).toEqual([numbers(stored + 35), false]);
+});
+
+test.skipIf(!canMount())(
+  'on a full disk, a push acknowledges a message only once it is read (needs root)',
+  async () => {
+    const disk = new TestDisk(32);
+    const site = await started(confOf('push').replace('{dir}/t.db', `${disk.folder}/t.db`));
+    onTestFinished(() => site.stop().then(() => disk.remove()));
+    const { broker, bridges } = site.gateway;
+    const puller = await hungPuller(site);
+    disk.fill();
+    const device = broker.attach({ clientId: 'c', username: null, kind: 'api', bridge: null, trusted: true });
+    device.publish('kept', Buffer.from('x'), 0, 1, 1, true);
+    await until(() => broker.journal.diskFault);
+    // So many that they no longer pass through memory as stored ones.
+    const holds = numbers(100, 1).map(
+      (text) => (device.publish('in/a', Buffer.from(text.padEnd(100_000)), 0, 100_000, 1, false) as Admitted).hold,
+    );
+    await until(() => !broker.queues.find('nng:push:w')?.accepting && bridges.list()[0].peers[0].messagesSent > 1);
+    const isAcknowledged = (hold: Hold | null): boolean => hold === null || (!hold.open && hold.outcome === 0);
+    const early: number[] = [];
+    for (const [i, hold] of holds.entries())
+      hold?.whenDone(() => {
+        // Frames that the process is just reading are not in `got` yet.
+        setImmediate(() => isAcknowledged(hold) && puller.got.length < i + 2 && early.push(i));
+      });
+    expect(holds.filter(isAcknowledged)).toEqual([]);
+    puller.pace = 'quick';
+    await until(() => puller.got.length === 101 && holds.every(isAcknowledged));
+    expect(early).toEqual([]);
+  },
+);
+
+test.for([
+  ['in its socket', 2000, 100],
+  ['in its socket and the backlog', 300, 7000],
+] as const)('at max_size, a stop names all that a hung process loses %s', async ([, count, bytes]) => {
+  const site = await started(confOf('push', 'persistence.max_size = 4MB,'));
+  const puller = await hungPuller(site);
+  await fillStore(site);
+  const device = new TestClient(site.gateway.bound[0].port);
+  await device.connect('device');
+  for (const text of numbers(count, 1)) await device.publish('in/a', text.padEnd(bytes));
+  await site.gateway.stop(100);
+  puller.pace = 'quick';
+  await until(() => !puller.isConnected);
+  const lines = site.logged.filter(({ id }) => id === 'QUE-DISCARDED' || id === 'NNG-DROPPED');
+  const named = lines.reduce((sum, { fields }) => sum + Number(fields.messages), 0);
+  expect([named > 0, named]).toEqual([true, count + 1 - puller.got.length]);
 });
 
 test.for(['', 'bridges.nng.push.w.spool = 1GB'])(

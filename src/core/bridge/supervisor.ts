@@ -56,9 +56,11 @@ export class Supervisor implements Service {
 
   /** The first step of a stop. Open jobs finish while all receivers of their results are still there. */
   async stopInput(deadlineMs: number): Promise<void> {
-    await this.withEach((instance) => instance.stopInput());
+    const { clock } = this.parts;
+    const endMs = clock.mono() + deadlineMs;
+    await this.withEach((instance) => instance.stopInput(deadlineMs));
     // One worker's result may be another's job, so none ends before all are idle.
-    await this.untilIdle(deadlineMs);
+    await this.untilIdle(Math.max(0, endMs - clock.mono()));
     await this.withEach((instance) => instance.endReplies?.());
   }
 

@@ -28,13 +28,14 @@ export interface EndingContext {
 }
 
 export class PipeEnding {
-  /** Set while a pair's peer works through our last frames, and with `readsToEnd`. */
+  /** Set while a pair's peer works through our last frames, and with `readsToEndMs`. */
   hearsAnswers: boolean;
   hasEndedOutput = false;
   private readonly pipe: EndingPipe;
   private readonly clock: Clock;
   private readonly isPair: boolean;
-  private readonly readsToEnd: boolean;
+  /** How long it reads after its output has ended; 0 if it only waits for answers. */
+  private readonly readMs: number;
   private readonly graceMs: number;
   private timer: Timer | null = null;
 
@@ -42,11 +43,13 @@ export class PipeEnding {
     this.pipe = pipe;
     this.clock = clock;
     this.isPair = row.single;
-    this.readsToEnd = options.readsToEnd === true;
     this.graceMs = graceMs;
     const awaitsClose = this.awaitsClose();
     const mayAnswer = row.receives && pipe.messagesSent > 0;
-    this.hearsAnswers = this.readsToEnd || (awaitsClose && this.isPair && !pipe.paused);
+    const awaitsAnswers = awaitsClose && this.isPair && !pipe.paused;
+    const { readsToEndMs = 0 } = options;
+    this.readMs = awaitsAnswers && readsToEndMs > 0 ? graceMs : readsToEndMs;
+    this.hearsAnswers = readsToEndMs > 0 || awaitsAnswers;
     pipe.connection.liftSendLimit?.(awaitsClose ? 'close' : mayAnswer ? 'messages' : 'nothing');
   }
 
@@ -76,8 +79,12 @@ export class PipeEnding {
     }
     this.hasEndedOutput = true;
     // A WebSocket's peer sends no new answers after our Close frame, only what is already on its way.
-    if (this.hearsAnswers && (this.readsToEnd || !connection.kind.startsWith('ws'))) connection.shutdown();
-    else connection.end(this.graceMs);
+    const { readMs, graceMs } = this;
+    if (!this.hearsAnswers || (readMs === 0 && connection.kind.startsWith('ws'))) connection.end(graceMs);
+    else {
+      connection.shutdown();
+      if (readMs > 0 && readMs < graceMs) this.timer = this.clock.after(readMs, () => connection.end(graceMs - readMs));
+    }
   }
 
   /** The peer has left. */

@@ -94,7 +94,7 @@ export class PipeLife<P extends LivingPipe> {
     this.reason ??= reason;
     this.receipts.settled();
     const { mustReset, connection } = this.pipe;
-    const discarded = mustReset ? this.receipts.takeUntracked() : 0;
+    const discarded = mustReset ? this.receipts.takeUntracked() : this.receipts.takeUnwritten();
     connection.destroy(mustReset);
     this.leave(this.reason, discarded);
   }

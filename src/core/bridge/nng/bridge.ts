@@ -19,7 +19,7 @@ import {
 import { NngAnswer } from './answer.ts';
 import { NngAsk } from './ask.ts';
 import { NngIn } from './in.ts';
-import { type BridgeParts, SpLink, sameSocket } from './link.ts';
+import { type BridgeParts, LAST_FRAMES_MS, SpLink, sameSocket } from './link.ts';
 import { NngOut } from './out.ts';
 import { NngWork } from './work.ts';
 
@@ -103,7 +103,9 @@ export class NngBridge implements BridgeInstance {
     this.work?.leave();
   }
 
-  stopInput(): void {
+  async stopInput(deadlineMs: number): Promise<void> {
+    // A peer takes for sent what the connection has taken. So it must learn of the stop at once, and keep the rest.
+    if (this.in !== null && this.out === null) return this.closeSocket(Math.min(deadlineMs, LAST_FRAMES_MS));
     for (const half of [this.in, this.answers, this.asks]) half?.quiet();
     this.work?.queue.releasePublishers();
     if (!this.hasUnstoredWork) this.work?.quiet();
@@ -133,11 +135,16 @@ export class NngBridge implements BridgeInstance {
     return this.link.stop(0);
   }
 
+  private closeSocket(deadlineMs: number): Promise<void> {
+    this.in?.readToEnd();
+    return this.link.stop(deadlineMs);
+  }
+
   async stop(deadlineMs: number, replaced: boolean): Promise<void> {
     const { clock } = this.parts;
     const endMs = clock.mono() + deadlineMs;
     if (this.asks !== null) {
-      this.stopInput();
+      void this.stopInput(deadlineMs);
       if (replaced) this.work?.quiet();
       await waitWhile(clock, deadlineMs, () => this.busy);
       await this.closeRequests();
@@ -147,7 +154,7 @@ export class NngBridge implements BridgeInstance {
     // Half the time is for the queue, and the rest for what is on its way to the peers.
     const isKept = this.waitsForPeers && (replaced || this.out?.isAllOnDisk === true);
     await this.out?.finish(Math.min(deadlineMs / 2, isKept ? KEPT_SEND_MS : deadlineMs));
-    await this.link.stop(Math.max(0, endMs - clock.mono()));
+    await this.closeSocket(Math.max(0, endMs - clock.mono()));
     this.out?.stop(replaced);
     this.in?.stop();
     this.asks?.stop();

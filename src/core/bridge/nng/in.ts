@@ -96,6 +96,11 @@ export class NngIn {
     this.throttle.quiet(on);
   }
 
+  /** The socket is about to close, and what is not read by then is lost unseen. So nothing pauses it any more. */
+  readToEnd(): void {
+    this.throttle.release();
+  }
+
   change(options: ReceivingBridgeOptions): void {
     this.options = options;
     this.takeRules();

@@ -49,6 +49,12 @@ export class SocketThrottle implements Source {
     else this.resume();
   }
 
+  /** Lets the socket read for good. */
+  release(): void {
+    this.socket?.resume();
+    this.socket = null;
+  }
+
   /** The socket has been stopped. */
   stop(): void {
     this.client?.relieved(this);

@@ -29,6 +29,11 @@ export class Transients {
     return this.byPlace.size;
   }
 
+  /** Those whose publishers do not wait, and so will not send them again. O(n). */
+  get acknowledgedCount(): number {
+    return [...this.byPlace.values()].filter(({ hold }) => hold === null).length;
+  }
+
   add(place: Place, transient: Transient): void {
     this.byPlace.set(keyOf(place), transient);
     if (transient.hold !== null) this.heldBytes += transient.bytes;

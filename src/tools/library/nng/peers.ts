@@ -63,7 +63,8 @@ export class SocketPeers {
     const driver = nativeDriver({ transports, clock: systemClock, turn: this.turn, pool: this.pool });
     this.mode = mode;
     this.user = user;
-    this.socket = driver.open(pattern, { ...spOptionsOf(mode, options), readsToEnd: user.receives });
+    const readsToEndMs = user.receives ? Number.POSITIVE_INFINITY : 0;
+    this.socket = driver.open(pattern, { ...spOptionsOf(mode, options), readsToEndMs });
     this.socket.onEvent((event) => this.happened(event));
   }
 

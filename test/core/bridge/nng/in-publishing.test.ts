@@ -125,10 +125,11 @@ describe('reports', () => {
 });
 
 describe('the socket', () => {
-  test('is not read once input has been stopped', async () => {
+  test('is closed when input stops, and reads on until then', async () => {
     const { bridge, socket } = await scripted(pullBridge());
-    bridge.stopInput();
-    expect(socket.paused).toBe(true);
+    const stop = vi.spyOn(socket, 'stop');
+    await bridge.stopInput(300);
+    expect([stop.mock.calls, socket.paused]).toEqual([[[300]], false]);
   });
 
   test('is held to the memory budget after 64 KB of frames', async () => {
