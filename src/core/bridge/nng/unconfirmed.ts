@@ -39,11 +39,6 @@ export class UnconfirmedFrames {
     return sinceMs;
   }
 
-  /** The oldest frame that has gone the same way. */
-  aheadOf({ series }: Receipt): SentFrame | undefined {
-    return this.lines.get(series)?.peek();
-  }
-
   add(frame: SentFrame): void {
     const { series } = frame.receipt;
     const line = this.lines.get(series) ?? new Fifo();

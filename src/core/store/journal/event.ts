@@ -69,8 +69,6 @@ export class Event {
   unawaited = false;
   /** QUEUED: its receiver is connected, and so may be done with it before it has to be written. */
   online = false;
-  /** QUEUED: it is on its way to a receiver for which `state` does not record that. */
-  underway = false;
   /** QUEUED: how long it may stay unwritten, counted from `bornMs`, the end of its turn of the event loop. */
   waitMs = 0;
   bornMs = -1;

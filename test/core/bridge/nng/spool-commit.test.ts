@@ -4,7 +4,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { SMALL_BYTES } from '../../../../src/core/base/net/sp-limits.ts';
 import type { Hold } from '../../../../src/core/mqtt/message.ts';
 import type { Admitted } from '../../../../src/core/mqtt/outcome.ts';
-import { QUICK_MS } from '../../../../src/core/store/journal/event.ts';
+import { PATIENCE, QUICK_MS } from '../../../../src/core/store/journal/event.ts';
 import { StallRig } from '../../../gateway/stalls/cases.ts';
 import { HELLO } from '../../../harness/raw-sp.ts';
 import { turns, until } from '../../../harness/wait.ts';
@@ -89,42 +89,51 @@ test('beside a worker that hangs, the readings of a healthy one cost no commit',
   await rig.pass(1);
   await until(() => early.every((hold) => !hold.open));
   await rig.pass(5);
+  const healthyTurn = healthy.has('one') ? 0 : 1;
   let spared = 0;
   for (let i = 100; i < 120; i++) {
     await rig.pass(1);
     await until(() => rig.site.gateway.metrics.value('tidegate_store_batches_underway') === 0);
     const [before, hold] = [commits(), publish(`<${i}>`)];
-    await until(() => !hold.open || healthy.has(`<${i}>`));
+    const hasHealthy = (): boolean => healthy.has(`<${i}>`);
+    // The workers take turns.
+    if (i % 2 === healthyTurn) await until(hasHealthy);
     await turns(2);
     await rig.clock.advanceAsync(1);
-    if (healthy.has(`<${i}>`) && !hold.open && commits() === before) spared++;
+    if (hasHealthy() && !hold.open && commits() === before) spared++;
+    await rig.clock.advanceAsync(QUICK_MS);
+    await until(() => !hold.open);
   }
   expect(spared).toBe(10);
 });
 
-test('a frame that goes on trial, and one behind it, are committed without a wait', async () => {
-  const { publish, commits } = await start('push');
+test('a frame that goes on trial, and one behind it, are committed without waiting for the trial', async () => {
+  const { rig, publish, commits } = await start('push');
   const before = commits();
   for (const text of ['x'.repeat(SMALL_BYTES + 1), 'next']) {
     const hold = publish(text);
+    await turns(5);
+    await rig.clock.advanceAsync(QUICK_MS);
     await until(() => !hold.open);
     expect(hold.outcome).toBe(0);
   }
   expect(commits()).toBe(before + 2);
 });
 
-test('a worker that stops reading delays one commit, and no acknowledgement comes before its commit', async () => {
+test('a worker that stops reading delays only the first commits, and no acknowledgement precedes one', async () => {
   const { rig, worker, publish, commits } = await start('pair');
   worker.pause();
   const before = commits();
-  const first = publish('one');
-  await turns(5);
-  expect([first.open, commits()]).toEqual([true, before]);
-  await rig.clock.advanceAsync(QUICK_MS);
-  await until(() => !first.open);
-  const second = publish('two');
-  await until(() => !second.open);
-  expect([first.outcome, second.outcome, commits()]).toEqual([0, 0, before + 2]);
+  for (let i = 0; i < PATIENCE; i++) {
+    const hold = publish('early');
+    await turns(5);
+    expect([hold.open, commits()]).toEqual([true, before + i]);
+    await rig.clock.advanceAsync(QUICK_MS);
+    await until(() => !hold.open);
+  }
+  const last = publish('late');
+  await until(() => !last.open);
+  expect([last.outcome, commits()]).toEqual([0, before + PATIENCE + 1]);
 });
 
 test.for(['0', '1MB'])(

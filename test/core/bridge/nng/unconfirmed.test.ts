@@ -19,7 +19,6 @@ test('a peer that hangs holds up only its own frames', () => {
   const sent = [frame(hung, 'waiting'), frame(hung, 'taken'), frame(quick, 'taken'), frame(quick, 'lost')];
   for (const one of sent) frames.add(one);
   expect(frames.removeDecided()).toEqual({ taken: [sent[2]], lost: [sent[3]] });
-  expect(frames.aheadOf(sent[1].receipt)).toBe(sent[0]);
 });
 
 test('the wait that paces the polls is that of the quickest peer', () => {
