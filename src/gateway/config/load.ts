@@ -60,6 +60,12 @@ const PLACES = ['./tidegate.conf', './tidegate.toml', '/etc/tidegate/tidegate.co
  * CFG-INVALID) with every problem found, CFG-READ when the file cannot be read.
  */
 export function loadConfig(options: LoadOptions): Loaded {
+  // One change asks for the same configuration several times, and a load with many rules takes long.
+  const { snapshot, ...inputs } = options;
+  return snapshot?.derive(JSON.stringify(inputs), () => loadUncached(options)) ?? loadUncached(options);
+}
+
+function loadUncached(options: LoadOptions): Loaded {
   const { loaded } = loadWithSource(options);
   return loaded.config.site === null ? loaded : { ...loaded, common: commonTree(options, loaded) };
 }

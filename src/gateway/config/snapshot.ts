@@ -4,6 +4,15 @@ import { basename, dirname } from 'node:path';
 
 export class DiskSnapshot {
   private readonly outcomes = new Map<string, { readonly value: unknown } | { readonly error: unknown }>();
+  private readonly derived = new Map<string, WeakRef<object>>();
+
+  /** Calls `make`, which depends only on these files and on `key`, unless its last result is still in use. */
+  derive<T extends object>(key: string, make: () => T): T {
+    for (const [other, result] of this.derived) if (result.deref() === undefined) this.derived.delete(other);
+    const result = (this.derived.get(key)?.deref() as T | undefined) ?? make();
+    this.derived.set(key, new WeakRef(result));
+    return result;
+  }
 
   /** Calls `read` once for each key, and from then on returns or throws what it did. */
   once<T>(key: string, read: () => T): T {
