@@ -43,7 +43,7 @@ export async function checkDatabase(config: Config): Promise<Finding[]> {
     const broker = await findBroker(db, config.persistence.broker, LIMIT_MS);
     const status = broker === null ? undefined : await readStatus(db, broker, LIMIT_MS);
     for (const { name, report } of status?.nodes ?? []) {
-      if (name === status?.owner || report === null) continue;
+      if (name === status?.owner) continue;
       if (report.problem === null) found.ok(`${name} can take over`);
       else found.fail(`${name} cannot take over: ${report.problem}`, `correct that on ${name}; it notices by itself`);
     }

@@ -43,8 +43,7 @@ export interface NodeStatus {
   readonly version: string;
   /** Of its configuration. */
   readonly digest: string;
-  /** null for a version that makes none. */
-  readonly report: NodeReport | null;
+  readonly report: NodeReport;
 }
 
 export interface BrokerStatus {
@@ -93,8 +92,8 @@ const STATUS = `SELECT CASE WHEN lease_end > clock_timestamp() THEN owner END AS
   (SELECT string_agg(xmin::text, ' ' ORDER BY key) FROM tidegate.record
     WHERE broker = $1 AND slot = 0 AND kind = ${RECORD_KINDS.file}) AS files,
   (SELECT coalesce(json_agg(json_build_object('name', n.name, 'version', version, 'digest', digest,
-      'report', nullif(substr(n.instance, 37), '')::json) ORDER BY n.name), '[]')
-    FROM tidegate.node n WHERE broker = $1 AND alive_until > clock_timestamp()) AS nodes
+      'report', substr(n.instance, 37)::json) ORDER BY n.name), '[]')
+    FROM tidegate.node n WHERE broker = $1 AND alive_until > clock_timestamp() AND length(n.instance) > 36) AS nodes
   FROM tidegate.broker WHERE id = $1`;
 
 /** The id of a broker; null if the database has none of that name. Throws PostgresError. */

@@ -44,7 +44,7 @@ export function sectionsOf({ masked, files }: Loaded): Record<string, string> {
 
 /** The keys in which the nodes differ. */
 function differencesOf(nodes: readonly NodeStatus[]): string[] {
-  const all = nodes.flatMap(({ report }) => (report === null ? [] : [report.sections]));
+  const all = nodes.map(({ report }) => report.sections);
   const keys = new Set(all.flatMap((sections) => Object.keys(sections)));
   return [...keys].filter((key) => all.some((sections) => sections[key] !== all[0][key]));
 }
@@ -52,7 +52,7 @@ function differencesOf(nodes: readonly NodeStatus[]): string[] {
 /** What an operator should know; empty if all is well. */
 export function problemsOf({ owner, nodes }: BrokerStatus): string[] {
   const problems = nodes.flatMap(({ name, report }) => {
-    if (name === owner || report === null) return [];
+    if (name === owner) return [];
     const warnings = report.warnings.map((warning) => `on ${name}, ${warning}`);
     return report.problem === null ? warnings : [`${name} cannot take over: ${report.problem}`];
   });

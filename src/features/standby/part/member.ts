@@ -192,8 +192,8 @@ export class ClusterMember implements Service {
       else void this.rehearsal.update(this.loaded, status);
       if (isDue && problem !== null && problem !== NOT_REHEARSED.problem)
         this.complain('error', 'CLU-FAILED', { error: problem });
-    } else if (successor === null || next?.report?.nominated === false) void this.settle();
-    else if (next === undefined || next.report?.problem) await this.lease.nominate(null);
+    } else if (successor === null || next?.report.nominated === false) void this.settle();
+    else if (next === undefined || next.report.problem) await this.lease.nominate(null);
     else {
       this.parts.log('warn', 'CLU-HAND-OVER', { successor });
       this.changeOrDie(() => this.stepDown(DRAIN_MS));
@@ -399,7 +399,7 @@ export class ClusterMember implements Service {
       const standbys = nodes.filter(({ name }) => name !== owner);
       const named = standbys.find(({ name }) => name === (to ?? node));
       if (to !== null && named === undefined) return { refused: `"${to}" is not standing by` };
-      const next = named ?? standbys.find(({ report }) => !report?.problem) ?? standbys[0];
+      const next = named ?? standbys.find(({ report }) => !report.problem) ?? standbys[0];
       if (next === undefined) return { refused: 'no other gateway is standing by' };
       const problem = await this.nominate(next);
       return problem === null ? { successor: next.name } : { refused: `${next.name} cannot take over: ${problem}` };
@@ -415,7 +415,7 @@ export class ClusterMember implements Service {
     for (let n = 0; n < REHEARSAL_TICKS; n++) {
       const { owner, successor, nodes } = await this.look();
       const report = nodes.find((node) => node.name === name)?.report;
-      if (owner === name || report === null || (report?.nominated && report.problem === null)) return null;
+      if (owner === name || (report?.nominated && report.problem === null)) return null;
       if (report === undefined || report.nominated || successor !== name) {
         problem = report?.problem ?? 'it has left, or another hand-over was asked for';
         break;
