@@ -48,9 +48,9 @@ export default defineConfig({
     setupFiles: ['test/harness/after-file.ts'],
     // They start in the order of their names, so the short files of `shared` fill the time until the long ones end.
     projects: [
-      { name: 'alone', include: filesOf(['quick', 'medium'], true) },
+      { name: 'alone', include: filesOf(['quick', 'medium'], true), execArgv },
       { name: 'long', include: filesOf(['gates', 'long'], false), execArgv },
-      { name: 'long-alone', include: filesOf(['gates', 'long'], true) },
+      { name: 'long-alone', include: filesOf(['gates', 'long'], true), execArgv },
       { name: 'shared', include: filesOf(['quick', 'medium'], false), execArgv, isolate },
       { name: 'release', include: filesOf(['release']), env: { NODE_EXTRA_CA_CERTS } },
     ].map((test) => ({ extends: true, test })),

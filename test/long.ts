@@ -26,7 +26,7 @@ export const HEAVY: readonly string[] = [
   'test/upgrade/meters.test.ts',
 ];
 
-/** The long suites that CI runs. They guard the main job and the hard promises, and have to fit into a few minutes. */
+/** The long suites that CI runs. They guard the main job and the promises. */
 export const GATES: readonly string[] = [
   // No loss and no repeat.
   'test/e2e/bridge-defaults.test.ts',
@@ -42,6 +42,9 @@ export const GATES: readonly string[] = [
   'test/search/releases/storms.test.ts',
   'test/search/remotes/{remotes,values}.test.ts',
   'test/search/defaults/{defaults,flood}.test.ts',
+  'test/faults/{disk,power}.test.ts',
+  'test/features/aedes/redis.test.ts',
+  'test/features/tables/{influx-servers,mysql,sqlite-readers}.test.ts',
   // Rights.
   'test/gateway/identity.test.ts',
   'test/gateway/config/import-safe.test.ts',
@@ -51,7 +54,10 @@ export const GATES: readonly string[] = [
   'test/features/sites/author.test.ts',
   'test/search/fuzz/targets.test.ts',
   // What users have stored and programmed.
-  'test/upgrade/stored.test.ts',
+  'test/upgrade/{backlog,stored}.test.ts',
+  'test/core/store/open.test.ts',
+  'test/features/backup/{backup,faults,restore}.test.ts',
+  'test/tools/cli/store/store.test.ts',
   'test/tools/admin/openapi/openapi.test.ts',
   'test/e2e/console-logins.test.ts',
 ];
@@ -64,21 +70,19 @@ export const LONG: readonly string[] = [
   'test/gateway/{changes/model,config/schema/editors,config/too-many,dry-runs/drawn,stalls/stalls}.test.ts',
   'test/tools/{cli/doctor/uplinks,cli/init,cli/store/mosquitto-bridges,library/nng/samples}.test.ts',
   'test/e2e/samples.test.ts',
-  'test/features/{aedes/redis,sites/exact,tables/influx-servers}.test.ts',
+  'test/features/sites/exact.test.ts',
   'test/gateway/stalls/table.test.ts',
   'test/search/limits/{ledger,turns}.test.ts',
   'test/tools/{cli/service,library/nng/close}.test.ts',
   'test/features/removed.test.ts',
   'test/search/churn/churn.test.ts',
-  'test/features/backup/{backup,faults,restore}.test.ts',
   'test/e2e/console-{controls,drops,phone,queues,truth,work}.test.ts',
   'test/e2e/overload.test.ts',
-  'test/features/tables/{interval,mysql,sqlite-readers}.test.ts',
+  'test/features/tables/interval.test.ts',
   'test/gateway/{config/nanomq-databases,dry-runs/cuts}.test.ts',
   'test/mistakes/troubleshooting.test.ts',
   'test/scripts/mutate.test.ts',
   'test/search/{observer/observer,releases/bursts}.test.ts',
-  'test/tools/cli/store/store.test.ts',
   'test/search/keys/sweep.test.ts',
   'test/docs/tours.test.ts',
   'test/e2e/{batches,controller,proxy-topics,tls-scanner}.test.ts',
@@ -94,9 +98,8 @@ export const LONG: readonly string[] = [
   'test/features/proxy/crowd.test.ts',
   'test/search/{simulate/simulation,strand/strand}.test.ts',
   'test/features/sites/{alike,brokers,commands,downgrade,hub,mixes,nat,patches,reports,starts,trials}.test.ts',
-  'test/core/store/{ack-delay,open}.test.ts',
+  'test/core/store/ack-delay.test.ts',
   'test/features/standby/{libpq,postgres}.test.ts',
-  'test/upgrade/backlog.test.ts',
 ];
 
 /** Each of these installs or builds the whole product several times. `make tryinstall` runs them. */

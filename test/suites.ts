@@ -9,7 +9,7 @@ export type TestSuite = 'quick' | 'medium' | 'gates' | 'long' | 'release';
 export interface SortedTestFile {
   readonly name: string;
   readonly suite: TestSuite;
-  /** It needs a process of its own, with the usual settings of Node.js. Sharing processes halves the others' time. */
+  /** It needs a process of its own. Sharing processes halves the others' time. */
   readonly isAlone: boolean;
 }
 

@@ -16,6 +16,9 @@ const MQTT_JARS = ['mqtt-client', 'hawtdispatch', 'hawtdispatch-transport'].map(
   (name) => `/usr/share/java/${name}.jar`,
 );
 
+/** Below the time limit of a test, after which nobody would stop the server. */
+const START_MS = 160_000;
+
 export const hasRabbitmq = (): boolean => existsSync(RABBITMQ);
 export const hasActivemq = (): boolean => existsSync(ACTIVEMQ) && existsSync(MQTT_JARS[0]);
 export const hasNanomq = (): boolean => programPath('nanomq') !== null;
@@ -31,7 +34,7 @@ class Servers {
   readonly folder = tempFolder();
   private readonly children: ChildProcess[] = [];
 
-  /** Resolves when the output matches `ready`; if the program ends before that, stops all and rejects. */
+  /** Resolves when the output matches `ready`; if the program ends or hangs before that, stops all and rejects. */
   async run(command: string, args: readonly string[], ready: RegExp, env: NodeJS.ProcessEnv = {}): Promise<void> {
     const child = spawn(command, args, {
       cwd: this.folder,
@@ -40,7 +43,9 @@ class Servers {
     });
     this.children.push(child);
     let text = '';
+    let timer: NodeJS.Timeout | undefined;
     await new Promise<void>((resolve, reject) => {
+      timer = setTimeout(() => reject(new Error(`${command} has not started in time: ${text}`)), START_MS);
       for (const stream of [child.stdout, child.stderr]) {
         stream.on('data', (chunk: Buffer) => {
           text = (text + chunk.toString()).slice(-20_000);
@@ -49,10 +54,12 @@ class Servers {
       }
       child.once('error', reject);
       child.once('exit', (code) => reject(new Error(`${command} exited ${code}: ${text}`)));
-    }).catch(async (error: unknown) => {
-      await this.stop();
-      throw error;
-    });
+    })
+      .finally(() => clearTimeout(timer))
+      .catch(async (error: unknown) => {
+        await this.stop();
+        throw error;
+      });
   }
 
   async stop(): Promise<void> {
