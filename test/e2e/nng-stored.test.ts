@@ -219,7 +219,7 @@ test.for([
   puller.pace = 'quick';
   await until(() => !puller.isConnected);
   const lines = site.logged.filter(({ id }) => id === 'QUE-DISCARDED' || id === 'NNG-DROPPED');
-  const named = lines.reduce((sum, { fields }) => sum + Number(fields.messages), 0);
+  const named = lines.reduce((sum, { fields }) => sum + Number(fields?.messages), 0);
   expect([named > 0, named]).toEqual([true, count + 1 - puller.got.length]);
 });
 
