@@ -139,7 +139,20 @@ async function fill(tree: string, target: Target): Promise<void> {
   );
   put(tree, 'usr/lib/sysusers.d/tidegate.conf', readFileSync(path.join(root, 'etc/systemd/sysusers.conf')));
   put(tree, 'usr/lib/tmpfiles.d/tidegate.conf', readFileSync(path.join(root, 'etc/systemd/tmpfiles.conf')));
+  fillWorkerCommand(tree);
   await fillDocuments(tree, target);
+}
+
+/** The site's install-worker.sh as a command. It has its own files, since a small system drops /usr/share/doc. */
+function fillWorkerCommand(tree: string): void {
+  const read = (name: string): Buffer => readFileSync(path.join(root, 'etc/examples/site', name));
+  const unit = 'tidegate-worker@.service';
+  put(tree, 'usr/sbin/tidegate-worker', read('install-worker.sh'), 0o755);
+  put(tree, `usr/lib/systemd/system/${unit}`, read(unit));
+  for (const name of [unit, 'worker/run', 'worker/trial-job'])
+    put(tree, `usr/lib/tidegate/workers/${name}`, read(name));
+  for (const name of ['try-worker.sh', 'switch-worker.sh', 'backup.sh'])
+    put(tree, `usr/lib/tidegate/workers/${name}`, read(name), 0o755);
 }
 
 const COMPLETIONS: Readonly<Record<Shell, string>> = {
@@ -234,6 +247,7 @@ Maintainer: ${MAINTAINER}
 Installed-Size: ${installedKb}
 Pre-Depends: passwd
 Depends: ${depends}
+Suggests: python3-venv, avahi-daemon
 Conflicts: ${slim ? 'tidegate' : 'tidegate-slim'}
 Replaces: ${slim ? 'tidegate' : 'tidegate-slim'}
 Homepage: ${HOMEPAGE}

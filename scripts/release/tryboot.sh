@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
 # Tests a package as a real service:
-#   scripts/release/tryboot.sh FILE.deb [--only gateway|site|changes|workers] [options of run.ts]
+#   scripts/release/tryboot.sh FILE.deb [--only gateway|site|changes|workers|services] [options of run.ts]
 # Makes boxes with Debian 12, or 13 if the package needs Debian's Node.js. Emulated ones run the gateway alone
 # (tryboot/run.ts) and the recommended site (tryboot/site.ts). For this machine's processor, containers take the site
-# through its changes (tryboot/changes.ts); `workers` is their first part, with several processes side by side.
-# The system and the old package are kept in TRYDEB_DIR for the next run.
+# through its changes (tryboot/changes.ts); `workers` and `services` are parts of that: several processes side by side,
+# and the command tidegate-worker.
+# The system and the old packages are kept in TRYDEB_DIR for the next run.
 # Needs root, debootstrap, e2fsprogs, iproute2, and qemu-system-x86 or qemu-system-arm; for another processor also
 # qemu-user-static; for the site also systemd-container, faketime and a Python with pynng (make peers). The emulator
 # needs a core to itself.
@@ -18,8 +19,8 @@ shift
 only= part=
 if [ "${1:-}" = --only ]; then
   only=${2:-}
-  [[ $only =~ ^(gateway|site|changes|workers)$ ]] || failed "--only takes gateway, site, changes or workers"
-  [ "$only" != workers ] || only=changes part=workers
+  [[ $only =~ ^(gateway|site|changes|workers|services)$ ]] || failed "--only takes gateway, site, changes, workers or services"
+  [[ ! $only =~ workers|services ]] || part=$only only=changes
   shift 2
 fi
 
@@ -43,12 +44,13 @@ if [ "$only" != gateway ]; then
   [ -x $python ] || python=python3
   $python -c 'import pynng' || failed "pynng is not installed: make peers"
 fi
-suite=bookworm packages=systemd-sysv,mosquitto-clients,python3-venv,python3-cffi-backend,libnng1,openssl,sqlite3,linux-image-$kernel
+suite=bookworm packages=systemd-sysv,mosquitto-clients,python3-venv,python3-cffi-backend,libnng1,openssl,sqlite3
 case $(dpkg-deb -f "$deb" Depends) in
   *nodejs*) suite=trixie packages+=,nodejs ;;
   *libatomic1*) packages+=,libatomic1 ;;
 esac
-seed=$base/boot-$suite-$arch
+seed=$base/container-$suite-$arch
+[ "$only" = changes ] || seed=$base/boot-$suite-$arch packages+=,linux-image-$kernel
 ./debian.sh "$seed" "$suite" "$arch" "$packages"
 
 work=$(mktemp -d -p "$base")
@@ -97,23 +99,29 @@ new_desk() {
   dpkg-deb --fsys-tarfile "$deb" | tar -x -C "$work/desk" --strip-components=7 ./usr/share/doc/tidegate/examples/site
 }
 
-if wants changes; then
-  old=$base/tidegate_3.0.0_$arch.deb
-  if [ -z "$part" ] && [ ! -e "$old" ]; then
-    git clone -q ../.. "$work/old" && git -C "$work/old" checkout -q c3a1efee
+# add_release VERSION COMMIT gives the box the package of that release.
+add_release() {
+  local old=$base/tidegate_$1_$arch.deb
+  if [ ! -e "$old" ]; then
+    git clone -q ../.. "$work/old" && git -C "$work/old" checkout -q "$2"
     XZ_LEVEL=0 make -C "$work/old" deb ARCHS="$arch" && mv "$work/old/release/${old##*/}" "$old"
     rm -rf "$work/old"
   fi
-  [ -n "$part" ] || cp "$old" "$work/tree/opt/old.deb"
+  cp "$old" "$work/tree/opt/$1.deb"
+}
+
+if wants changes; then
+  [ -n "$part" ] || add_release 3.0.0 c3a1efee
+  [ "$part" = workers ] || add_release 4.0.0 69336547
   new_desk
   cp tryboot/site-steps.sh "$work/tree/opt/steps.sh"
-  cp tryboot/change-steps.sh "$work/tree/opt"
+  cp tryboot/{change,service}-steps.sh "$work/tree/opt"
   # The containers take over the control group that they are started in, so they get one of their own.
   scope=(systemd-run --quiet --scope --property=Delegate=yes)
   [ -d /run/systemd/system ] || scope=(tryboot/own-group.sh)
   "${scope[@]}" unshare --net sh -c 'ip link set lo up && ip address add 10.0.2.2 dev lo && ip address add 10.0.2.15 dev lo &&
     exec "$@"' - node --import tsx tryboot/changes.ts "$work/desk" "$work/tree" "$part"
-  rm -f "$work/tree/opt/old.deb"
+  rm -f "$work"/tree/opt/*.0.deb
 fi
 
 wants site || exit 0

@@ -134,5 +134,5 @@ stop
 package --purge tidegate
 of_debian='^\./(var/(lib/dpkg|log/dpkg|cache)|etc/(passwd|group|g?shadow|sub[ug]id)-|etc/\.pwd\.lock|tmp)'
 expect "nothing left after the purge" "$(comm -13 <(echo "$before") <(files) | grep -vE "$of_debian" || true)" ""
-expect "the user is gone" "$(in_root getent passwd tidegate || true)" ""
+expect "the users and groups are gone" "$(grep tidegate "$root"/etc/{passwd,group} || true)" ""
 say "$arch: all passed"

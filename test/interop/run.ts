@@ -233,6 +233,17 @@ nngcat ${versionOf('nngcat')}, npm package nanomsg 4.2.1 (libnanomsg), Node ${pr
 ${merged(merged(rows, 2), 0)
   .map((row) => `| ${row.join(' | ')} |`)
   .join('\n')}
+
+## Workers in C and Go
+These were run separately, over ipc.
+
+| library | result |
+|---|---|
+| NNG 1.11 and 2.1 | The C samples in \`etc/examples\` build and work with both. With NNG 2, a program must call \`nng_init()\` first, and needs only \`nng/nng.h\`. |
+| mangos 3.6, for Go | A \`rep\` worker lost nothing. Each of 3,000 messages had one result, through ten kills of the worker and two of the gateway. |
+
+A \`pull\` socket of mangos reads 128 frames ahead of your program, and a \`push\` bridge counts those [as read](nng-bridges.md#what-is-promised). They are lost if the
+process dies, so use [\`work\`](../features/local-workers.md) for messages that must not be lost.
 `;
 }
 

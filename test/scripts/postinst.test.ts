@@ -16,6 +16,7 @@ test('an upgrade checks the files as the running service reads them, and fails r
   const bin = tempFolder();
   const tools = {
     ...Object.fromEntries(['getent', 'install', 'chgrp', 'chmod', 'systemd-tmpfiles'].map((name) => [name, ''])),
+    ...{ groupadd: '', usermod: '' },
     ...{ 'deb-systemd-helper': '', 'deb-systemd-invoke': 'echo restarted', runuser: 'shift 3; exec "$@"' },
     systemctl: `case "$*" in *MainPID*) echo ${gateway.pid} ;; esac`,
     tidegate: `exec "${process.execPath}" "${program.main}" "$@"`,

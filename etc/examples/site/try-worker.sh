@@ -1,5 +1,6 @@
 #!/bin/sh
-# For install-worker.sh: starts the process of this folder, and exits with 1 unless it works: sh try-worker.sh ADDRESS
+# For install-worker.sh: starts the process of this folder, and exits with 1 unless it works.
+#   sh try-worker.sh ADDRESS [NETWORK_NAMESPACE_OF_THE_BOX]
 # It must answer the job that the folder's script trial-job prints. Without a job, it must run for five seconds.
 set -eu
 
@@ -16,18 +17,23 @@ is_running() {
   kill -0 "$1" 2>/dev/null
 }
 
+# A job may be binary.
+job_start() {
+  head -c 200 "$scratch/job" | tr -c '[:print:]' .
+}
+
+# Where systemd cannot make a namespace, as in some containers, it goes on without one.
+if [ -n "${2:-}" ] && [ "$(readlink /proc/self/ns/net)" = "$2" ]; then
+  fail "this system cannot keep the trial off the network"
+fi
 touch "$scratch/job" "$scratch/answer"
 if [ -e trial-job ] && ! sh trial-job >"$scratch/job"; then
   fail "the script trial-job has failed"
 fi
-if [ "$(wc -c <"$scratch/job")" -gt 65000 ]; then
-  fail "the script trial-job may print at most 65,000 bytes"
-fi
-job=$(od -An -v -tx1 "$scratch/job" | tr -d ' \n')
 
-if [ -n "$job" ]; then
+if [ -s "$scratch/job" ]; then
   # A small box loads a large model slowly.
-  tidegate nng req --listen "$1" --hex --raw --data "$job" --wait 15s --timeout 135s >"$scratch/answer" &
+  tidegate nng req --listen "$1" --raw --file "$scratch/job" --wait 15s --timeout 135s >"$scratch/answer" &
 else
   sleep 5 &
 fi
@@ -43,8 +49,8 @@ if ! is_running "$worker"; then
   fail "the process has ended"
 fi
 if ! wait "$judge"; then
-  fail "the worker has not answered the job $(head -c 200 "$scratch/job")"
+  fail "the worker has not answered the job $(job_start)"
 fi
 if [ "$(head -c 8 "$scratch/answer")" = '{"error"' ]; then
-  fail "the worker has answered the job $(head -c 200 "$scratch/job") with $(cat "$scratch/answer")"
+  fail "the worker has answered the job $(job_start) with $(cat "$scratch/answer")"
 fi

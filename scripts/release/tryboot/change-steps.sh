@@ -336,7 +336,7 @@ start_second() { systemctl start $second; }
 # The site of the last release, with the desk's certificates and commands.
 install_old_site() {
   worker=$user current=/opt/site/current
-  dpkg -i /opt/old.deb >/dev/null || failed "the install of the last release"
+  dpkg -i /opt/3.0.0.deb >/dev/null || failed "the install of the last release"
   fetch_folder
   cp -r /usr/share/doc/tidegate/examples/site /srv/old
   cp /srv/site/{*.pem,*.key,devices} /srv/old

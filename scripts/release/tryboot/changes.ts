@@ -1,6 +1,7 @@
 // The site in containers, through its changes: several workers and their updates, mistakes in the analytics, a rebuild
 // on a second box, its removal, and the way from the last release. Started by tryboot.sh in a network of its own:
-// changes.ts COPY_OF_THE_SAMPLE SYSTEM [workers], where `workers` runs only the first of these.
+// changes.ts COPY_OF_THE_SAMPLE SYSTEM [workers|services]. `workers` runs only the first of these, and `services` only
+// the command tidegate-worker, on a box without a site and on a site of 4.0.0.
 import { execFileSync } from 'node:child_process';
 import type { MqttClient } from 'mqtt';
 import { type Box, bootContainer } from './machine.ts';
@@ -143,7 +144,7 @@ async function severalWorkers(device: MqttClient, centre: MqttClient): Promise<v
   await box.run('install_package');
   await onBox(box, 'install.sh');
   await onBox(box, 'install-worker.sh');
-  await onBox(box, 'fahrenheit.conf', '../features/services.md');
+  await onBox(box, 'fahrenheit.conf', '../reference/service-details.md');
   await box.run('add_ticker');
   await bothHaveAll('with a Python and a JavaScript worker', 1);
   await amidReadings(plant, () => box.run('update_second'));
@@ -250,13 +251,55 @@ async function boxesOfLastSite(device: MqttClient, centre: MqttClient): Promise<
   await box.cutPower();
 }
 
+async function boxWithoutSite(): Promise<void> {
+  let box = await newBox('any');
+  await box.run('purge_unused');
+  await box.run('install_package');
+  await onBox(box, 'controller.conf', '../features/services.md');
+  await box.run('check_controller');
+  for (const address of ['tcp://127.0.0.1:9900', 'abstract://far', 'ipc:///run/elsewhere/far.ipc'])
+    await box.run(`keep_readings ${address}`);
+  for (const step of ['need_network', 'run_no_hook', 'share_state', 'own_folders', 'save_on_windows', 'try_large_job'])
+    await box.run(step);
+  await box.run('interrupt_updates');
+  // The last rename before the cut, the version asked for, and the current and the previous one after the boot.
+  for (const cut of ['incoming 5 5 4', 'previous 6 6 5', 'current 7 7 6', 'previous back 6 7']) {
+    const [folder, asked, current, previous] = cut.split(' ');
+    await box.run(`freeze_after ${folder} ${asked}`);
+    await box.cutPower();
+    box = await bootContainer(`${system}-any`);
+    await box.run(`check_slow ${current} ${previous}`);
+  }
+  await box.run('rescue_old_switch 7 6');
+  await box.run('reinstall_package');
+  await box.run('check_controller');
+  await box.cutPower();
+}
+
+async function upgradedSite(device: MqttClient, centre: MqttClient): Promise<void> {
+  const plant = { box: await newBox('upgraded'), device, centre };
+  await plant.box.run('install_site_400');
+  await worksAt('on 4.0.0', plant);
+  for (const step of ['upgrade_site', 'update_site', 'return_site']) {
+    await amidReadings(plant, () => plant.box.run(step));
+    await worksAt(`after ${step}`, plant);
+  }
+  await checkRows(plant.box);
+  await plant.box.cutPower();
+  acknowledged.clear();
+}
+
 await judge('the site with its changes', async () => {
   prepareDesk();
   startHub();
   const centre = await watchCentre();
   const device = deviceOf('pump-7', 'first password');
-  await severalWorkers(device, centre);
-  if (only === 'workers') return;
+  if (only !== 'workers') {
+    await boxWithoutSite();
+    await upgradedSite(device, centre);
+  }
+  if (only !== 'services') await severalWorkers(device, centre);
+  if (only) return;
   await firstAndSecondBox(device, centre);
   await boxesOfLastSite(device, centre);
 });

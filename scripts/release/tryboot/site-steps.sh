@@ -2,7 +2,7 @@
 # What a box does for site.ts and changes.ts. Do not run it anywhere else: it fills the disk and sets the clock.
 set -eu
 . /opt/common.sh
-[ ! -e /opt/change-steps.sh ] || . /opt/change-steps.sh
+for steps in /opt/{change,service}-steps.sh; do [ ! -e $steps ] || . $steps; done
 database=/var/lib/tidegate-readings/readings.db
 export PIP_NO_INDEX=1 PIP_FIND_LINKS=/opt/wheels PIP_DISABLE_PIP_VERSION_CHECK=1
 queue() { tidegate ctl --json queue list --search "$1" | grep -o "\"$2\":[^,]*" | cut -d: -f2; }

@@ -46,9 +46,9 @@ export function atDesk(commands: string): string {
   return execFileSync('sh', ['-ec', `${program}\n${commands}`], { cwd: desk, encoding: 'utf8' });
 }
 
-/** The box fetches this block of a guide as guide.sh. Its only pynng is this machine's, whatever the version. */
+/** The box fetches this block of a guide as guide.sh. */
 export function putOnDesk(text: string, page = 'whole-site.md'): void {
-  writeFileSync(`${desk}/guide.sh`, blockOf(page, text).replace(/pynng>=[\d.]+/, 'pynng'));
+  writeFileSync(`${desk}/guide.sh`, blockOf(page, text));
 }
 
 export async function onBox(box: Box, text: string, page?: string): Promise<void> {

@@ -4,6 +4,7 @@ import { Readable } from 'node:stream';
 import { afterEach, describe, expect, test } from 'vitest';
 import type { Protocol, SpSocket } from '../../../../src/core/sp/sp.ts';
 import { runCli } from '../../../../src/tools/cli/cli.ts';
+import { tempFolder } from '../../../harness/folders.ts';
 import { type FakeIo, fakeIo } from '../../../harness/io.ts';
 import { SP_DEFAULTS, sendText, testDriver, Watch } from '../../../harness/sp-sockets.ts';
 
@@ -221,6 +222,16 @@ describe('nng req, rep, survey, respond, bus', () => {
     const { io, code } = run(['req', '--dial', rep.url, '--data', 'A', '--count', '2']);
     expect(await code).toBe(0);
     expect(io.stdout.text()).toBe('re:A\nre:A\n');
+  });
+  test('req --file sends bytes that no command line can hold', async () => {
+    const question = Buffer.alloc(300_000, '00ff0a', 'hex');
+    const file = `${tempFolder({ question })}/question`;
+    const rep = await listening('rep0');
+    rep.socket.onRequest?.((bytes, start, end, answer) =>
+      answer(Buffer.from(String(question.equals(bytes.subarray(start, end))))),
+    );
+    const { io, code } = run(['req', '--dial', rep.url, '--file', file]);
+    expect([await code, io.stdout.text()]).toEqual([0, 'true\n']);
   });
   test('req without an answer in time exits with 1', async () => {
     const rep = await listening('rep0');
