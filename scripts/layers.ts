@@ -122,6 +122,7 @@ const FOR_PAGES = [
   'core/base/expiry.ts',
   'core/base/placed.ts',
   'tools/admin/client.ts',
+  'tools/admin/queue-limit.ts',
   'core/base/backoff.ts',
   'core/base/text/csv.ts',
   'core/base/text/cut.ts',

@@ -171,7 +171,9 @@ describe.skipIf(missing !== null)(`what the console counts${SKIPPED}`, { timeout
     await publish('m/y', '9');
     await expect.poll(async () => (await get('/recording')).messages, PATIENT).toBe(14);
     await press(page, 'Draw');
-    await expect.poll(() => page.locator('.legend').textContent(), PATIENT).toMatch(/^mean over 3 ?s:m\/x 7m\/y 9/);
+    await expect
+      .poll(() => page.locator('.legend').textContent(), PATIENT)
+      .toMatch(/^mean over 3 ?s:m\/x 7( \(about .* ago\))?m\/y 9/);
     await picture(page, 'recording-numbers');
   });
 

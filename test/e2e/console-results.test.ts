@@ -199,7 +199,7 @@ describe.skipIf(missing !== null)(`the results of the console${SKIPPED}`, { time
     await page.getByText('10m', { exact: true }).click();
     await press(page, 'Draw');
     const legend = () => page.locator('.legend').textContent();
-    await expect.poll(legend, PATIENT).toMatch(/^mean over 3 ?s:m\/line\/early 7m\/line\/late 9/);
+    await expect.poll(legend, PATIENT).toMatch(/^mean over 3 ?s:m\/line\/early 7( \(about .* ago\))?m\/line\/late 9/);
     const plot = page.locator('.u-over');
     await plot.hover({ position: { x: ((await plot.boundingBox())?.width ?? 0) - 2, y: 20 } });
     await expect.poll(legend, PATIENT).toMatch(/early –m\/line\/late 9/);

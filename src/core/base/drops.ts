@@ -1,14 +1,20 @@
 // The one table of reasons why a message was not delivered, and the one call that reports it: `metrics.drops.report()`.
 // Keeps a count for each reason and its latest cases. Memory is bounded, and reporting allocates nothing once a
-// reason's list is full. A drop is reported once, by the stage that gives the message up. The exception is a source
-// that keeps a rejected message: each attempt is reported, and marked with `markKept()`.
+// reason's list is full. A drop is reported once, by the stage that gives the message up. The exceptions are a
+// source that keeps a rejected message, and a retried dead letter: each attempt is reported, and then marked as kept.
 import { receiverKindOf } from './receivers.ts';
 import { brief } from './text/brief.ts';
 
-interface ReasonRow {
+/** What an operator reads about a drop. */
+export interface DropExplanation {
   readonly text: string;
   /** The configuration key that changes it, or "". One that starts with "." lies below the bridge or rule. */
   readonly key: string;
+}
+
+interface ReasonRow extends DropExplanation {
+  /** Takes the place of `text` for a sum of drops with different explanations. */
+  readonly summary?: string;
   /** The configuration asks for it, so it is not counted as a loss. */
   readonly intended?: true;
 }
@@ -35,8 +41,12 @@ export const DROP_REASONS = {
   expired: { text: 'The Message Expiry Interval had passed', key: '' },
   purged: { text: 'An operator removed the message', key: '', intended: true },
   damaged: { text: 'The stored block with this message was damaged', key: '' },
-  'dead-letter': { text: 'The receiver refused the message or never answered, so it is a dead letter', key: '' },
-  'session-ended': { text: 'The session ended with the message still queued', key: 'mqtt.max_session_expiry' },
+  'dead-letter': {
+    text: 'The receiver refused the message or never answered, so it is a dead letter',
+    key: '',
+    summary: 'The message could not be delivered, so it is a dead letter',
+  },
+  'session-ended': { text: 'The session ended with the message still queued', key: '' },
   stopped: { text: 'The receiver was stopped with the message still queued', key: '' },
   // Delivery
   slow: { text: 'The receiver reads too slowly for QoS 0', key: 'mqtt.max_client_write_buffer' },
@@ -53,7 +63,7 @@ export const DROP_REASONS = {
   'frame-too-large': { text: 'The frame is larger than the limit', key: '.recv_max_size' },
   'not-allowed': { text: 'The bridge does not allow publishing on this topic', key: '.topics' },
   'no-peer': { text: 'No NNG peer was connected', key: '.spool' },
-  overflow: { text: 'An NNG peer reads too slowly', key: '.overflow' },
+  overflow: { text: 'An NNG peer reads too slowly', key: '.overflow', summary: 'An NNG peer was too slow, or away' },
   rate: { text: 'The rate limit of the bridge rule was reached', key: '' },
   loop: { text: 'The message had already passed this way', key: '', intended: true },
   conflated: { text: 'A newer message of the topic replaced it while it waited', key: '.conflate', intended: true },
@@ -74,7 +84,7 @@ export const DROP_REASONS = {
   'no-number': { text: 'The value is not a number, so a window skips it', key: '.value', intended: true },
   late: { text: 'The window of the reading had closed', key: '.wait' },
   'series-full': { text: 'The rule has no room for the window of another topic or item', key: '.from' },
-  error: { text: 'An expression of the rule failed', key: '.where' },
+  error: { text: 'An expression of the rule failed', key: '' },
   'not-json': { text: 'The rule needs a JSON payload', key: '.payload' },
   'no-bridge': { text: 'The bridge that the rule sends to does not exist', key: '.to_nng' },
   'no-webhook': { text: 'The rule sends to the webhook, but none is configured', key: 'webhook' },
@@ -83,11 +93,13 @@ export const DROP_REASONS = {
 
 export type DropCause = keyof typeof DROP_REASONS;
 
-/** Explains `store-full` when the disk is the cause. */
-export const DISK_REASON: ReasonRow = {
-  text: 'The disk of the store is full or cannot be written',
-  key: 'persistence.path',
-};
+/** Explanations that fit some drops better than the row of their reason does. */
+export const DROP_DETAILS = {
+  disk: { text: 'The disk of the store is full or cannot be written', key: 'persistence.path' },
+  absentPeer: { text: 'No NNG peer was connected, and the backlog in memory was full', key: '.send_buffer' },
+  unreadable: { text: 'The rule could not read the message, so it is a dead letter', key: '' },
+  expiryLimit: { text: DROP_REASONS['session-ended'].text, key: 'mqtt.max_session_expiry' },
+} as const satisfies Record<string, DropExplanation>;
 
 /** Where a message came from: its Origin (mqtt/message.ts), or a party's name as for receivers; "" = unknown. */
 export type DropSource =
@@ -98,7 +110,7 @@ export type DropSource =
       readonly bridge: string | null;
     };
 
-/** Consecutive drops with the same reason, topic, source and receiver. */
+/** Consecutive drops with the same reason, detail, topic, source and receiver. */
 export interface Drop {
   /** Wall-clock milliseconds of the last of them. */
   readonly time: number;
@@ -107,8 +119,10 @@ export interface Drop {
   readonly source: string;
   readonly receiver: string;
   readonly count: number;
-  /** How many of `count` were only attempts, whose source has kept the message. */
+  /** How many of `count` were only attempts: their source has kept the message, or their dead letter was retried. */
   readonly kept: number;
+  /** Absent if the row of its reason explains it. */
+  readonly detail?: DropExplanation;
 }
 
 /** A topic of which a bridge has dropped messages lately. */
@@ -140,6 +154,7 @@ class Case {
   kind = '';
   name = '';
   receiver = '';
+  detail: DropExplanation | undefined;
   count = 0;
   kept = 0;
 }
@@ -197,8 +212,6 @@ export class Drops {
   keptCount = 0;
   /** Set by the store while its disk limits it, rather than max_size. */
   diskLimits = false;
-  /** `diskLimits` at the latest drop for a full store. */
-  private diskWasCause = false;
   private readonly histories = new Map<DropCause, History>();
   /** By bridge, then by topic. */
   private readonly topics = new Map<string, Map<string, TopicDrops>>();
@@ -209,8 +222,16 @@ export class Drops {
    * @param topic "" if unknown or mixed; for an unmatched frame, its first bytes
    * @param receiver "client:<id>", "nng:<name>", "mqtt:<name>", "webhook", "table:<name>", "rule:<name>" or
    * "retained"; "" if the message was dropped on its way in
+   * @param detail a constant, since cases are compared by it
    */
-  report(reason: DropCause, topic: string, source: DropSource, receiver: string, count = 1): void {
+  report(
+    reason: DropCause,
+    topic: string,
+    source: DropSource,
+    receiver: string,
+    count = 1,
+    detail?: DropExplanation,
+  ): void {
     let history = this.histories.get(reason);
     if (history === undefined) {
       history = { count: 0, kept: 0, cases: [], last: -1 };
@@ -219,7 +240,6 @@ export class Drops {
     history.count += count;
     const forwards = isForwarder(receiver);
     if (forwards && !isIntended(reason)) this.unforwarded += count;
-    if (reason === 'store-full') this.diskWasCause = this.diskLimits;
     this.watcher?.(reason, topic, source, receiver);
     const one = caseFor(
       history,
@@ -227,6 +247,7 @@ export class Drops {
       kindOf(source),
       brief(nameOf(source), CHARACTERS),
       brief(receiver, CHARACTERS),
+      reason === 'store-full' && this.diskLimits ? DROP_DETAILS.disk : detail,
     );
     one.time = this.now();
     one.serial = ++this.serial;
@@ -244,6 +265,19 @@ export class Drops {
     this.keptCount++;
   }
 
+  /** Call when a dead letter that was reported in this run returns to its queue, so that it is no longer lost. */
+  markRetried(topic: string, receiver: string): void {
+    const history = this.histories.get('dead-letter');
+    if (history === undefined) return;
+    history.kept++;
+    this.keptCount++;
+    const [shownTopic, shownReceiver] = [brief(topic, CHARACTERS), brief(receiver, CHARACTERS)];
+    const one = history.cases.find(
+      (one) => one.kept < one.count && one.topic === shownTopic && one.receiver === shownReceiver && !one.detail,
+    );
+    if (one !== undefined) one.kept++;
+  }
+
   /** The topics that a bridge has shed in the last minute because its receiver is slow, most drops first. */
   topicsOf(receiver: string): DroppedTopic[] {
     const since = this.now() - LATELY_MS;
@@ -253,8 +287,11 @@ export class Drops {
       .sort((a, b) => b.count - a.count);
   }
 
-  explain(reason: DropCause): ReasonRow {
-    return reason === 'store-full' && this.diskWasCause ? DISK_REASON : DROP_REASONS[reason];
+  /** What is true of all the latest cases of a reason. */
+  explain(reason: DropCause): DropExplanation {
+    const row: ReasonRow = DROP_REASONS[reason];
+    const [first = row, ...others] = new Set(this.histories.get(reason)?.cases.map(({ detail }) => detail ?? row));
+    return others.length === 0 ? first : { text: row.summary ?? row.text, key: row.key };
   }
 
   count(reason: DropCause): number {
@@ -277,8 +314,8 @@ export class Drops {
     return [...this.histories]
       .flatMap(([reason, { cases }]) => cases.map((one) => ({ reason, one })))
       .sort((a, b) => b.one.serial - a.one.serial)
-      .map(({ reason, one: { time, topic, kind, name, receiver, count, kept } }) => {
-        return { time, reason, topic, source: joined(kind, name), receiver, count, kept };
+      .map(({ reason, one: { time, topic, kind, name, receiver, count, kept, detail } }) => {
+        return { time, reason, topic, source: joined(kind, name), receiver, count, kept, detail };
       });
   }
 
@@ -298,11 +335,19 @@ export class Drops {
 }
 
 /** The newest case if it is the same, otherwise the oldest one, reused. */
-function caseFor(history: History, topic: string, kind: string, name: string, receiver: string): Case {
+function caseFor(
+  history: History,
+  topic: string,
+  kind: string,
+  name: string,
+  receiver: string,
+  detail: DropExplanation | undefined,
+): Case {
   const { cases } = history;
   if (history.last >= 0) {
     const last = cases[history.last];
-    if (last.topic === topic && last.receiver === receiver && last.name === name && last.kind === kind) return last;
+    const isSameWay = last.topic === topic && last.receiver === receiver && last.name === name && last.kind === kind;
+    if (isSameWay && last.detail === detail) return last;
   }
   history.last = (history.last + 1) % CASES;
   if (history.last === cases.length) cases.push(new Case());
@@ -311,6 +356,7 @@ function caseFor(history: History, topic: string, kind: string, name: string, re
   one.kind = kind;
   one.name = name;
   one.receiver = receiver;
+  one.detail = detail;
   one.count = 0;
   one.kept = 0;
   return one;

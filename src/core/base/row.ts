@@ -117,6 +117,11 @@ export function writeFailedRow(reason: string, payload: Buffer): string {
   return `[${writeJson(reason)},${writeRowValue(asSent(payload))}]`;
 }
 
+/** Whether writeFailedRow() has made these bytes. */
+export function isFailedRow(row: Uint8Array): boolean {
+  return row[0] === '['.charCodeAt(0);
+}
+
 /** The members of a row. Throws with the reason if the text is none. */
 export function parseRow(text: string): Readonly<Record<string, unknown>> {
   const row = parseJson(text);

@@ -1,6 +1,6 @@
 // The result of publishing a message, the same for every source: accepted, rejected for good, or try later. Made by
 // broker/admission/; each source translates it into its own protocol. Unless it is accepted, nothing was delivered.
-import { DISK_REASON, DROP_REASONS, type DropCause } from '../base/drops.ts';
+import { DROP_DETAILS, DROP_REASONS, type DropCause } from '../base/drops.ts';
 import type { Hold } from './message.ts';
 import { PAYLOAD_FORMAT_INVALID, QUOTA_EXCEEDED } from './reason.ts';
 
@@ -58,6 +58,6 @@ export const DISK_FULL: Deferred = { ...deferred('store-full'), disk: true };
 
 /** The reason as a clause for an error message, with the key that changes it. */
 export function failureText(failure: Rejected | Deferred): string {
-  const { text, key } = 'disk' in failure ? DISK_REASON : DROP_REASONS[failure.reason];
+  const { text, key } = 'disk' in failure ? DROP_DETAILS.disk : DROP_REASONS[failure.reason];
   return `${text[0].toLowerCase()}${text.slice(1)}${key === '' || key.startsWith('.') ? '' : ` (${key})`}`;
 }

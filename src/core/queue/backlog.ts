@@ -25,12 +25,18 @@ export class QueueBacklog implements BacklogOwner<Entry> {
   /** The sum of the entries' own sizes. */
   bytes = 0;
   private reason: QueueDrop = 'slow';
+  /** Those of the latest entry. */
+  private limits: BacklogLimits | null = null;
   /** By flow: the latest conflated entry, for as long as it is in the queue. */
   private readonly latest = new Map<string, Entry>();
   private readonly drop: (entry: Entry, reason: QueueDrop) => void;
 
   constructor(drop: (entry: Entry, reason: QueueDrop) => void) {
     this.drop = drop;
+  }
+
+  get roomBytes(): number | null {
+    return this.limits && this.line.roomBytes(this.limits);
   }
 
   /** Returns false if the entry was dropped at once. */
@@ -47,6 +53,7 @@ export class QueueBacklog implements BacklogOwner<Entry> {
     };
     if (label.conflate !== null) this.latest.set((entry.flow = flowKey(label)), entry);
     this.reason = reason;
+    this.limits = limits;
     this.bytes += entry.size;
     return this.line.push(entry, label, limits, entry.sequence);
   }

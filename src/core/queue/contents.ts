@@ -84,6 +84,7 @@ export abstract class QueueContents implements LaneOwner {
     delivered: 0,
     moved: 0,
     dropped: 0,
+    retried: 0,
     bytesIn: 0,
     bytesOut: 0,
   };
@@ -159,6 +160,10 @@ export abstract class QueueContents implements LaneOwner {
 
   get sheddableBytes(): number {
     return this.backlog === null ? 0 : this.backlog.line.plainWireBytes;
+  }
+
+  get backlogRoomBytes(): number | null {
+    return this.backlog?.roomBytes ?? null;
   }
 
   get depthBytes(): number {
@@ -291,7 +296,8 @@ export abstract class QueueContents implements LaneOwner {
         this.parts.log('warn', 'QUE-DEAD-DROPPED', { queue: this.name, kept: this.length, bytes: this.bytes });
       return;
     }
-    this.parts.drops.report(reason, message?.topic ?? '', message?.origin ?? '', this.party, count);
+    const detail = this.user?.detailOf?.(reason, message);
+    this.parts.drops.report(reason, message?.topic ?? '', message?.origin ?? '', this.party, count, detail);
     if (this.user === null) this.carry.dropped += count;
     else this.user.dropped(reason, count, envelope);
   }

@@ -15,6 +15,8 @@ export interface Forecast {
   /** null = not at this rate. */
   readonly fullInMs: number | null;
   readonly emptyInMs: number | null;
+  /** The same as `fullInMs` for the backlog, which has a limit of its own. */
+  readonly backlogFullInMs: number | null;
 }
 
 interface Sample {
@@ -45,6 +47,7 @@ export class Forecaster {
       growth,
       fullInMs: queue.fullBy !== null ? 0 : fills ? Math.round(fillMs) : null,
       emptyInMs: depth === 0 ? 0 : rate < 0 && isRead ? Math.round(now.bytes / -rate) : null,
+      backlogFullInMs: backlogFullInMs(queue, rate),
     };
   }
 
@@ -61,6 +64,12 @@ export class Forecaster {
 /** How long the oldest message has waited; 0 if there is none. */
 export function oldestAgeMs({ oldestAt }: Queue, clock: Clock): number {
   return oldestAt === 0 ? 0 : Math.max(0, Math.round(clock.steady() - oldestAt));
+}
+
+/** @param rate of the whole queue, in bytes a millisecond. The backlog is taken to keep its part of the queue. */
+function backlogFullInMs({ backlogRoomBytes: room, backlogBytes, depthBytes }: Queue, rate: number): number | null {
+  if (room === null || room === 0) return room;
+  return rate > 0 ? Math.round(room / ((rate * backlogBytes) / depthBytes)) : null;
 }
 
 /** Without a sample: the average since the oldest message came, for a queue that is fed and not read. */

@@ -4,7 +4,7 @@
 import type { Clock } from '../base/clock.ts';
 import type { Hold, Message, Publication } from '../mqtt/message.ts';
 import { QUOTA_EXCEEDED } from '../mqtt/reason.ts';
-import { type Appended, newEnvelope, type Queue, type QueueDrop } from '../queue/queue.ts';
+import { type Appended, newEnvelope, type Queue, type QueueDrop, type QueueUser } from '../queue/queue.ts';
 import type { SinkSender } from './sender.ts';
 
 /** How long a stop goes on sending what the store would keep anyway. */
@@ -23,6 +23,7 @@ export interface QueueSinkParts {
   /** Unless its queue blocks, a store at its max_size refuses no publisher for it, and its messages may be dropped. */
   readonly passesFullStore: boolean;
   dropped(reason: QueueDrop, count: number): void;
+  readonly detailOf?: QueueUser['detailOf'];
 }
 
 export class QueueSink {
@@ -38,7 +39,7 @@ export class QueueSink {
   constructor(parts: QueueSinkParts, before: QueueSink | null) {
     this.parts = parts;
     this.before = before;
-    parts.queue.user = { readable: () => parts.sender.readable(), dropped: parts.dropped };
+    parts.queue.user = { readable: () => parts.sender.readable(), dropped: parts.dropped, detailOf: parts.detailOf };
     this.started = this.start();
   }
 

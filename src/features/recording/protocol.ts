@@ -44,6 +44,8 @@ export interface Questions {
   figures: { asked: { names: readonly string[]; from: number; to: number; stepMs: number }; answer: Figures };
   events: { asked: EventQuery; answer: { rows: EventRow[]; next: number | null } };
   sizes: { asked: null; answer: Sizes };
+  /** How many messages are older than this many milliseconds. */
+  older: { asked: number; answer: number };
 }
 
 /** Mean per step; null = no data. */

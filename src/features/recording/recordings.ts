@@ -149,6 +149,10 @@ export class Recordings {
     };
   }
 
+  countBefore(timeMs: number): number {
+    return Number(this.db.prepare('SELECT count(*) FROM message WHERE time < ?', true).get([Math.floor(timeMs)])?.[0]);
+  }
+
   // ---- inside
 
   private idOf(name: string): number {

@@ -114,6 +114,7 @@ class Thread {
       figures: ({ names, from, to, stepMs }) => past.figures(names, from, to, stepMs),
       events: (query) => past.events(query),
       sizes: () => recordings.sizes(bounds.bytes()),
+      older: (ageMs) => recordings.countBefore(Date.now() - ageMs),
     };
     return (answers[name] as (asked: unknown) => unknown)(asked);
   }

@@ -1,7 +1,7 @@
 // What a running rule counts and logs. Every message, item and alarm is passed, held or dropped.
 
 import type { Clock } from '../../core/base/clock.ts';
-import type { DropCause } from '../../core/base/drops.ts';
+import { type DropCause, type DropExplanation, DROP_REASONS as REASON_ROWS } from '../../core/base/drops.ts';
 import type { Log } from '../../core/base/log/log.ts';
 import type { Cell, Metrics } from '../../core/base/metrics.ts';
 import { targetsOf } from '../../core/base/receivers.ts';
@@ -16,6 +16,15 @@ const DROP_REASONS = [
   ...['filtered', 'error', 'not-json', 'missing-field', 'invalid-topic', 'loop', 'unchanged', 'throttled'],
   'refused',
 ];
+
+/** The text of a failure begins with its key, after the item that it is about (split.ts). */
+const FAILED_KEY = /^(?:item "(?:[^"\\]|\\.)*": )?(\w+)[.:]/;
+const FAILURES: ReadonlyMap<string | undefined, DropExplanation> = new Map(
+  ['where', 'value', 'each', 'changed', 'time', 'set', 'to', 'payload'].map((key) => [
+    key,
+    { text: REASON_ROWS.error.text, key: `.${key}` },
+  ]),
+);
 
 export interface CountParts {
   readonly clock: Clock;
@@ -64,8 +73,8 @@ export class RuleCounts {
   }
 
   /** Counts a drop, and reports it to the gateway's list. */
-  drop(reason: DropCause, topic: string, origin: Origin): void {
-    this.parts.metrics.drops.report(reason, topic, origin, this.party);
+  drop(reason: DropCause, topic: string, origin: Origin, detail?: DropExplanation): void {
+    this.parts.metrics.drops.report(reason, topic, origin, this.party, 1, detail);
     this.count(reason);
   }
 
@@ -81,7 +90,7 @@ export class RuleCounts {
 
   /** Drops a message for which an expression has failed. */
   fail(topic: string, origin: Origin, text: string): void {
-    this.drop('error', topic, origin);
+    this.drop('error', topic, origin, FAILURES.get(FAILED_KEY.exec(text)?.[1]));
     this.noteError(topic, text);
   }
 

@@ -12,10 +12,10 @@ import { phrase } from '../../core/base/text/phrases.ts';
 import type { Broker, MessageTimes } from '../../core/broker/broker.ts';
 import type { Publication } from '../../core/mqtt/message.ts';
 import { Chains, LONGEST_CHAIN } from './chain.ts';
-import { Compiler, type RuleProblem } from './compiler.ts';
+import { Compiler, type RuleProblem, sourceFor } from './compiler.ts';
 import { ItemTally } from './items.ts';
 import { kindOfRule, type RuleKindName } from './keys/schema.ts';
-import type { KindManager, KindParts } from './kind.ts';
+import type { KindManager, KindParts, RuleAlarms } from './kind.ts';
 import { basicKinds, LOADED_KINDS } from './kinds.ts';
 import { ResultOutbox } from './outbox.ts';
 import { type Fetches, Provenances } from './repeats.ts';
@@ -163,7 +163,7 @@ export class Rules extends RuleChecker {
     return rule === undefined ? null : (rule.alarms?.alarms?.() ?? []);
   }
 
-  /** A warning for each rule with raised alarms that none of these rules would continue. */
+  /** A warning for each rule with raised alarms that none of these rules would continue, or whose topics they lack. */
   abandonedAlarms(rules: readonly RuleOptions[]): string[] {
     return [...this.running].flatMap(([name, running]) => {
       const { options } = running;
@@ -171,10 +171,18 @@ export class Rules extends RuleChecker {
         kindOfRule(rule) === kindOfRule(options) &&
         (rule.name === name || (!this.running.has(rule.name) && succeeds(rule, options)));
       const { active = 0, silent = 0 } = running.status();
-      return active + silent === 0 || rules.some(continues)
-        ? []
-        : phrase('alarmsAbandoned', { name, n: active + silent });
+      const heirs = active + silent === 0 ? null : rules.filter(continues);
+      if (heirs === null || heirs.some(({ from }) => options.from.every((filter) => from.includes(filter)))) return [];
+      const n = this.countUntaken(running.alarms, heirs);
+      return n === 0 ? [] : phrase('alarmsAbandoned', { name, n });
     });
+  }
+
+  /** How many raised alarms are about topics that none of these rules takes. */
+  private countUntaken(alarms: RuleAlarms | undefined, rules: readonly RuleOptions[]): number {
+    const compiled = rules.map((rule) => this.compiler.compile(rule));
+    const raised = [...(alarms?.silent?.() ?? []), ...[...(alarms?.alarms?.() ?? [])].filter((one) => one.isRaised)];
+    return raised.filter(({ topic }) => !compiled.some((rule) => 'sources' in rule && sourceFor(rule, topic))).length;
   }
 
   /** False if the rule keeps nothing for the topic. */

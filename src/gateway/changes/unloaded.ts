@@ -12,7 +12,11 @@ import type { Proposal, Proposing } from './proposals.ts';
  * together with the change that is to be kept.
  * @param load reads the files as they are now
  */
-export function unloadedEdits(current: Proposing, load: LoadKept, { next, paths, keeps }: Proposal): string[] {
+export function unloadedEdits(
+  current: Proposing,
+  load: LoadKept,
+  { next, paths, keeps }: Pick<Proposal, 'next' | 'paths' | 'keeps'>,
+): string[] {
   if (paths === undefined || current.keptFile === null) return [];
   const set = overridesOf(next.set);
   try {

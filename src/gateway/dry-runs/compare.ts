@@ -19,6 +19,7 @@ import { cutOf, namesOf } from './list.ts';
 import { Lockouts } from './lockouts.ts';
 import { Losses } from './losses.ts';
 import { ruleNames } from './outlets.ts';
+import { withheldValues } from './retained.ts';
 import { Routing } from './routing.ts';
 import type { CompareParts } from './sides.ts';
 import { leftBehind } from './store.ts';
@@ -75,7 +76,7 @@ export async function compare(
       cuts: cuts.map((cut) => cutOf(cut, lockouts.logins)),
       untested: [...lockouts.untested],
       excused: [...lockouts.excused, ...losses.excused],
-      doubts: doubtsOf(sides),
+      doubts: [...doubtsOf(sides), ...(await withheldValues(parts, next, change.preview))],
       warnings: [
         ...(traffic?.isPartial === true ? [PARTIAL] : []),
         ...shortMemory(parts),

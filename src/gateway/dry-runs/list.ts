@@ -63,7 +63,7 @@ export function namesOf(parties: readonly string[]): string {
   return series(parties, nameOf);
 }
 
-function series(list: readonly string[], shown: (one: string) => string): string {
+export function series(list: readonly string[], shown: (one: string) => string): string {
   const names = list.slice(0, NAMED).map((one) => shown(brief(one, NAME_CHARACTERS)));
   return names.join(', ') + (list.length > NAMED ? ` and ${list.length - NAMED} more` : '');
 }

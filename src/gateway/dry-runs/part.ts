@@ -36,7 +36,12 @@ export class DryRunsPart implements Part {
     this.parts = parts;
   }
 
-  async prepare({ before, next: { config }, changes }: Transition): Promise<Prepared> {
+  async prepare({ before, next: { config }, changes, dryRun, effects }: Transition): Promise<Prepared> {
+    // A dry run has this warning from review().
+    if (before !== null && !dryRun && effects.realmAfter) {
+      const { withheldValues } = await import('./retained.ts');
+      effects.warnings.push(...(await withheldValues(this.parts, config, effects.realmAfter)));
+    }
     if (config.site === null && config.httpServer === null) return { commit: () => this.stop() };
     const { RecentTraffic } = await import('./traffic.ts');
     const changed = changes.flatMap(({ part, name, kind }) =>

@@ -187,6 +187,8 @@ export interface ConfigControl {
   keptFile?(): string | null;
   /** The keys for which the kept changes override the files, including those that were reset. */
   keptKeys?(): string[][];
+  /** Reads the files, and warns if they have edits that are not loaded. */
+  unloaded?(): Promise<string[]>;
   /** Validates values like set() without applying them; absent if unsupported. */
   check?(values: ReadonlyMap<string, string | number | boolean>, by?: Author): ChangeResult | Promise<ChangeResult>;
   /** All keys; absent if the schema is not available. */

@@ -8,6 +8,8 @@ export interface QueueView {
   readonly state: QueueState;
   /** The key that gives a full queue more room; otherwise null. */
   readonly key: string | null;
+  /** The key that gives its backlog more room, if there is one. */
+  readonly backlogKey: string | null;
   /** Its receiver is connected, but takes no message. `state` calls that offline. */
   readonly paused: boolean;
   /** Why no message leaves, if that is known. */
@@ -18,11 +20,12 @@ export interface QueueView {
   /** null = not at this rate. */
   readonly fullInMs: number | null;
   readonly emptyInMs: number | null;
+  readonly backlogFullInMs: number | null;
   /** The queue that its messages or dead letters are being moved to. */
   readonly movingTo: string | null;
 }
 
-/** `running`: it goes on in the background. Otherwise those `left` did not fit, or came later. */
+/** `running`: it goes on in the background. Otherwise those `left` did not fit, came later, or cannot be retried. */
 export interface QueueMove {
   readonly moved: number;
   readonly left: number;

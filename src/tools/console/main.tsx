@@ -3,6 +3,7 @@
 // components in ui/, and reach the gateway through lib/api.ts.
 import { render } from 'preact';
 import { whoAmI } from './lib/api.ts';
+import { ignoreDoubleClicks } from './lib/clicks.ts';
 import { startRoute } from './lib/route.ts';
 import { startTheme } from './lib/theme.ts';
 import { language } from './lib/words.ts';
@@ -12,6 +13,7 @@ import './style.css';
 
 startTheme();
 startRoute();
+ignoreDoubleClicks();
 document.documentElement.lang = language.get();
 const root = document.getElementById('app');
 if (root !== null) render(<App />, root);

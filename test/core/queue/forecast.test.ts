@@ -30,7 +30,7 @@ test.each([
 ])('a queue whose receiver is away fills its %s limit at the rate of its backlog', (bound, limits) => {
   const { queue, run, forecast } = setUp(limits);
   run(10, 2);
-  expect(forecast()).toEqual({ growth: 2 * SIZE, fullInMs: 40_000, emptyInMs: null });
+  expect(forecast()).toEqual({ growth: 2 * SIZE, fullInMs: 40_000, emptyInMs: null, backlogFullInMs: null });
   run(79, 1);
   expect(queue.fullBy).toBeNull();
   run(1, 1);
@@ -41,7 +41,7 @@ test('the rate follows a change from filling to draining', () => {
   const { queue, run, forecast } = setUp({ maxCount: 10_000 });
   queue.online = true;
   run(1, 500);
-  expect(forecast()).toEqual({ growth: null, fullInMs: null, emptyInMs: null });
+  expect(forecast()).toEqual({ growth: null, fullInMs: null, emptyInMs: null, backlogFullInMs: null });
   for (const count of [10, 10, -5, -5]) {
     run(30, count);
     expect(forecast().growth).toBe(count * SIZE);

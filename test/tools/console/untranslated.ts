@@ -2,7 +2,7 @@
 // `make untranslated` lists them, and fails if there are any.
 import { readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
-import { DROP_REASONS } from '../../../src/core/base/drops.ts';
+import { DROP_DETAILS, DROP_REASONS } from '../../../src/core/base/drops.ts';
 import { PHRASES } from '../../../src/core/base/text/phrases.ts';
 import { reasonText } from '../../../src/core/mqtt/reason.ts';
 import { connackText } from '../../../src/features/connection-test/texts.ts';
@@ -32,7 +32,9 @@ function untranslated(): string[] {
   const lacking = (place: string, wanted: Iterable<string | number>, table: object): string[] =>
     [...wanted].filter((one) => !Object.hasOwn(table, one)).map((one) => `src/tools/console/chinese/${place}: ${one}`);
   const keyTexts = new Set(configKeys().map(({ text }) => text));
-  const dropTexts = Object.values(DROP_REASONS).map(({ text }) => text);
+  const dropTexts = [...Object.values(DROP_REASONS), ...Object.values(DROP_DETAILS)].flatMap((row) =>
+    'summary' in row ? [row.text, row.summary] : row.text,
+  );
   const codes = Array.from({ length: 0x80 }, (_, i) => 0x80 + i);
   const explained = codes.filter((code) => connackText(code, 5).text !== reasonText(code));
   return [

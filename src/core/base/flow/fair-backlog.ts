@@ -185,6 +185,15 @@ export class FairBacklog<T> {
     return ((this.front as Band<T>).first as Place<T>).serial;
   }
 
+  /** What fits() would allow; 0 if that is less than an average message, null if all messages are conflated. */
+  roomBytes(limits: BacklogLimits): number | null {
+    const { count, bytes, wireBytes } = this.plain;
+    if (count === 0) return null;
+    if (!this.holds(false, bytes / count, limits)) return 0;
+    const burstBytes = limits.hasSpareMemory ? (limits.burstBytes * bytes) / wireBytes : 0;
+    return Math.floor(limits.maxBytes + burstBytes - bytes);
+  }
+
   /** Whether a message that is not conflated can be added without a drop. */
   fits(bytes: number, limits: BacklogLimits): boolean {
     return this.plain.count === 0 || this.holds(false, bytes, limits);

@@ -292,8 +292,11 @@ export interface SessionOutbox extends Receiver {
   attach(peer: Peer): void;
   /** The client has disconnected. */
   detach(): void;
-  /** The session has ended. True if messages of shared subscriptions were stored for other members. */
-  end(): boolean;
+  /**
+   * The session has ended. True if messages of shared subscriptions were stored for other members.
+   * @param byLimit max_session_expiry has ended it
+   */
+  end(byLimit?: boolean): boolean;
   /** Takes over the queue that the store has kept. */
   restore(cursor: QueueCursor | null): void;
   /** Sends pending messages while there is room. */

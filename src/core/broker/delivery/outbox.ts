@@ -354,7 +354,8 @@ export class Outbox implements SessionOutbox, FlightOwner {
    * The session has ended. Its messages of shared subscriptions go to other members, and all others are dropped.
    * Returns whether any of those in memory were stored for another member.
    */
-  end(): boolean {
+  end(byLimit = false): boolean {
+    this.tally.isEndedByLimit = byLimit;
     this.peer = null;
     this.dropBacklog();
     this.replays?.clear();
@@ -582,6 +583,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
         if (envelope?.qos === 0) this.qos0Count--;
         this.tally.countDrop(reason, count);
       },
+      detailOf: (reason) => this.tally.detailOf(reason),
     };
     queue.consumer = {
       held: () => this.inflight.kept(),

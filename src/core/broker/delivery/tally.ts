@@ -1,7 +1,7 @@
 // Counts a session's messages, for itself and for the whole broker. Used by outbox.ts, sender.ts and the session's
 // queue: every drop is counted here, by reason. Does not log.
 
-import type { Drops } from '../../base/drops.ts';
+import { DROP_DETAILS, type DropExplanation, type Drops } from '../../base/drops.ts';
 import { SLACK_BYTES } from '../../base/flow/ledger.ts';
 import type { Message, Publication } from '../../mqtt/message.ts';
 import type { QueueAccount, QueueDrop } from '../../queue/queue.ts';
@@ -40,6 +40,8 @@ export class Tally implements QueueAccount, DeliveryBooks {
   private readonly owner: OutboxOwner;
   private readonly drops: Drops;
   /** The session's name in reports of drops. */
+  /** max_session_expiry has ended its session. */
+  isEndedByLimit = false;
   private party: string | null = null;
   /** The ongoing condition that has already been reported. */
   private troubled: Trouble | null = null;
@@ -69,10 +71,14 @@ export class Tally implements QueueAccount, DeliveryBooks {
     this.stats.sentBytes += bytes;
   }
 
+  detailOf(reason: DeliveryDrop): DropExplanation | undefined {
+    return reason === 'session-ended' && this.isEndedByLimit ? DROP_DETAILS.expiryLimit : undefined;
+  }
+
   /** Counts and reports a drop. */
   drop(reason: DeliveryDrop, { topic, origin }: Pick<Message, 'topic' | 'origin'>, count = 1): void {
     this.party ??= `client:${this.clientId}`;
-    this.drops.report(reason, topic, origin, this.party, count);
+    this.drops.report(reason, topic, origin, this.party, count, this.detailOf(reason));
     this.countDrop(reason, count);
   }
 

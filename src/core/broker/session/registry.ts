@@ -164,7 +164,9 @@ export class Registry {
     session.bytes = 0;
     session.inbound.clear();
     session.forgetVerdicts();
-    const handedOver = session.outbox.end();
+    const limitSeconds = Math.floor(this.core.limits.maxSessionExpiryMs / 1000);
+    const isCapped = limitSeconds > 0 && session.expiryInterval >= limitSeconds;
+    const handedOver = session.outbox.end(why === 'expired' && isCapped);
     if (session.outbox.durable) this.core.journal.sessionDelete(session.clientId, handedOver);
     session.outbox.durable = false;
     this.cleanWills.forget(session);

@@ -25,14 +25,25 @@ function stepCell({ kind, match, ignore_case: ignoresCase }: ProxyStepJson) {
   );
 }
 
-function targetsCell({ to, split_key: key }: ProxyStepJson) {
+function sharesText(to: ProxyStepJson['to']): string {
   const left = Number(to.reduce((rest, { percent }) => rest - percent, 100).toFixed(2));
-  const shares = left > 0 ? [...to, { upstream: t('the rows below'), percent: left }] : to;
+  // Rounded shares may miss 100 by a hundredth each.
+  const shares = left > 0.005 * to.length ? [...to, { upstream: t('the rows below'), percent: left }] : to;
+  return shares
+    .map(({ upstream, percent }) => (upstream ?? t('refused')) + (percent === 100 ? '' : ` (${percent} %)`))
+    .join(', ');
+}
+
+function targetsCell({ to, passed_on: passedOn = [], split_key: key }: ProxyStepJson) {
   return (
     <>
-      {shares
-        .map(({ upstream, percent }) => (upstream ?? t('refused')) + (percent === 100 ? '' : ` (${percent} %)`))
-        .join(', ')}
+      {passedOn.map((one) => (
+        <div key={one.match}>
+          {t('if passed on by')} <code>{one.match}</code>: {sharesText(one.to)}
+        </div>
+      ))}
+      {passedOn.length > 0 && `${t('if no route above matches')}: `}
+      {sharesText(to)}
       {key !== undefined && (
         <div class="muted">
           {t('divided by a hash of')} <code>{key}</code>

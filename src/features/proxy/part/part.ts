@@ -11,6 +11,7 @@ import type { UpstreamTest } from '../connect/verdict.ts';
 import type { ProxyConfig, UpstreamConfig } from '../keys/config.ts';
 import { Proxies } from '../proxies.ts';
 import { LOCAL } from '../proxy.ts';
+import { deadEnds } from './dead-ends.ts';
 import { proxyTransports } from './transports.ts';
 
 const NAME_CHARACTERS = 100;
@@ -49,6 +50,8 @@ export class ProxiesPart implements Part {
       const client = JSON.stringify(brief(refused[0], NAME_CHARACTERS));
       effects.warnings.push(phrase('proxyRefuses', { name: proxy.name, n: refused.length, client }));
     }
+    if (before !== null && changes.some(({ part }) => part === 'proxy' || part === 'upstreams'))
+      effects.warnings.push(...deadEnds(proxies, before.config, config));
     return {
       commit: async () => {
         const waits = ({ name }: { readonly name: string }): boolean => this.parts.addresses.waits(`proxy.${name}`);

@@ -1,17 +1,22 @@
 // The way of a client through each proxy, as rows in the order in which proxy/connect/route.ts decides. Pure.
 import * as v from 'valibot';
+import { partTaken, trueShares, type WrittenShare } from '../../../core/base/split-shares.ts';
 import type { Json, JsonObject } from '../../../tools/admin/admin.ts';
 import { isObject } from '../../../tools/admin/http/answer.ts';
 import { arrayOf, component, FLAG, NUMBER, TEXT, type TypeOf } from '../../../tools/admin/http/schema.ts';
 import type { ProxyConfig } from '../keys/config.ts';
 import type { MapOptions } from '../proxy.ts';
 
+const SHARES = arrayOf(v.object({ upstream: v.nullable(TEXT), percent: NUMBER }));
+
 const STEP = v.object({
   /** allow: the clients that match none of these are refused. rest: all other clients. topic: messages, not clients. */
   kind: v.picklist(['deny', 'allow', 'route', 'map', 'rest', 'topic']),
   match: TEXT,
   /** An upstream of null refuses. What the shares of a route leave over goes on to the next step. */
-  to: arrayOf(v.object({ upstream: v.nullable(TEXT), percent: NUMBER })),
+  to: SHARES,
+  /** In place of `to`: the shares among the clients that the split of an earlier route has passed on. */
+  passed_on: v.optional(arrayOf(v.object({ match: TEXT, to: SHARES }))),
   ignore_case: v.optional(FLAG),
   /** What is hashed to divide the clients, if they are divided. */
   split_key: v.optional(TEXT),
@@ -22,8 +27,6 @@ export const PROXY_WAY = component(
   'ProxyWay',
   v.object({ name: TEXT, enable: FLAG, bind: TEXT, steps: arrayOf(STEP) }),
 );
-
-type Share = { readonly percent: number | '*'; readonly upstream: string | null };
 
 interface ShownMap {
   readonly source: string;
@@ -39,9 +42,13 @@ interface ShownProxy {
   readonly bind: string | readonly string[];
   readonly deny: readonly Json[];
   readonly allow: readonly Json[];
-  readonly routes: readonly { readonly match: Json; readonly upstream: string | null; readonly split: Share[] }[];
+  readonly routes: readonly {
+    readonly match: Json;
+    readonly upstream: string | null;
+    readonly split: WrittenShare[];
+  }[];
   readonly map: ShownMap | null;
-  readonly split: readonly Share[];
+  readonly split: readonly WrittenShare[];
   readonly split_key: string;
 }
 
@@ -52,16 +59,6 @@ function matchText(match: Json): string {
   return Object.entries(match)
     .map(([field, value]) => `${field} ${written(value)}`)
     .join(' & ');
-}
-
-/** Each share gets its percent, or what the earlier ones have left. */
-function divided(shares: readonly Share[]): ProxyStepJson['to'] {
-  let left = 100;
-  return shares.flatMap(({ upstream, percent: wanted }) => {
-    const percent = wanted === '*' ? left : Math.min(wanted, left);
-    left = Number((left - percent).toFixed(2));
-    return percent === 0 ? [] : { upstream, percent };
-  });
 }
 
 function mapSteps({ source, ignore_case }: ShownMap, entries: MapOptions['values']): ProxyStepJson[] {
@@ -82,19 +79,25 @@ function stepsOf(
   { deny, allow, routes, map, split, split_key, default: fallback, topics }: ShownProxy,
   entries: MapOptions['values'],
 ): ProxyStepJson[] {
-  const sharedOut = (shares: readonly Share[]) => ({ to: divided(shares), split_key });
+  const sharedOut = (shares: readonly WrittenShare[], above: ShownProxy['routes']) => {
+    const passedOn = above.flatMap((route) => {
+      const taken = partTaken(route.split);
+      return taken === null ? [] : { match: matchText(route.match), to: trueShares(shares, taken) };
+    });
+    return { to: trueShares(shares), split_key, ...(passedOn.length > 0 && { passed_on: passedOn }) };
+  };
   const isSplit = !map?.default && split.length > 0;
   return [
     ...deny.map((match) => step('deny', matchText(match), null)),
     ...(allow.length === 0 ? [] : [step('allow', allow.map(matchText).join(' | '), null)]),
-    ...routes.map(({ match, upstream, split }) => ({
+    ...routes.map(({ match, upstream, split }, i) => ({
       ...step('route', matchText(match), upstream),
-      ...(upstream === null && sharedOut(split)),
+      ...(upstream === null && sharedOut(split, routes.slice(0, i))),
     })),
     ...(map === null ? [] : mapSteps(map, entries)),
     {
       ...step('rest', '', map?.default || fallback),
-      ...(isSplit && sharedOut([...split, { upstream: fallback, percent: '*' }])),
+      ...(isSplit && sharedOut([...split, { upstream: fallback, percent: '*' }], routes)),
     },
     ...topics.map(({ filter, upstream }) => step('topic', filter, upstream)),
   ];

@@ -1,7 +1,6 @@
 // Recording: what is recorded, messages of the past by topic filter and time, a field of them as a chart, all of them
 // as a file. Publishing them again: replays.tsx.
 import { useEffect, useState } from 'preact/hooks';
-import { DAY_MS } from '../../../core/base/text/units.ts';
 import { ApiError } from '../../../tools/admin/client.ts';
 import { call, can, urlOf } from '../../../tools/console/lib/api.ts';
 import { usePages, useSettled } from '../../../tools/console/lib/delayed.ts';
@@ -27,19 +26,16 @@ import {
 } from '../../../tools/console/ui/parts.tsx';
 import { Payload, propertyRows } from '../../../tools/console/ui/payload.tsx';
 import type { RecordingJson } from '../routes/recordings.ts';
+import { alignLines } from './lines.ts';
 import { type RecordingQuery, Replays } from './replays.tsx';
 
 const SINCE = ['10m', '1h', '24h', '7d'] as const;
 type Since = (typeof SINCE)[number];
-const PERIODS_MS: Readonly<Record<Since, number>> = {
-  '10m': 600_000,
-  '1h': 3_600_000,
-  '24h': DAY_MS,
-  '7d': 7 * DAY_MS,
-};
 const STATUS_MS = 5000;
 const PAGE = 50;
 const POINTS = 200;
+/** The legend gives the age of a value that is older than this many steps of the chart. */
+const FRESH_STEPS = 2;
 /** One for each topic that the gateway gives. */
 const COLOURS = ['one', 'two', 'three', 'four', 'five', 'six', 'seven', 'eight', 'nine', 'ten'];
 
@@ -117,26 +113,34 @@ export function Messages({ wanted, total }: { readonly wanted: RecordingQuery; r
 export function Series({ wanted, field }: { readonly wanted: RecordingQuery; readonly field: string }) {
   const asked = useSettled({ ...wanted, field, points: POINTS });
   // The title stays with the lines that it was asked for.
-  const load = async () => ({ ...asked, series: (await call('GET /recording/series', asked)).data });
+  const load = async () => ({ ...asked, ...(await call('GET /recording/series', asked)) });
   const lines = useLoaded(load, JSON.stringify(asked));
-  const found = (lines.value?.series ?? []).filter(({ points }) => points.length > 0);
+  const found = (lines.value?.data ?? []).filter(({ points }) => points.length > 0);
   if (lines.value === null) return <Failed error={lines.error} />;
-  const isCut = lines.value.series.some(({ cut }) => cut);
+  const isCut = lines.value.data.some(({ cut }) => cut);
   if (found.length === 0)
     return (
       <Empty>{isCut ? t('No numbers found in the first messages. Narrow the filter.') : t('No numbers found.')}</Empty>
     );
-  const times = [...new Set(found.flatMap(({ points }) => points.map(({ time }) => time)))].sort((a, b) => a - b);
+  const { from, to } = lines.value.meta;
+  const stepMs = (to - from) / POINTS;
+  const { times, values } = alignLines(
+    found.map(({ points }) => points),
+    to - from,
+    stepMs,
+  );
   const drawn = found.map(({ topic, points }, i) => {
-    const means = new Map(points.map(({ time, mean }) => [time, mean]));
-    return { label: topic, colour: COLOURS[i], values: times.map((time) => means.get(time) ?? null) };
+    const ageMs = to - points[points.length - 1].time;
+    const remark = ageMs > FRESH_STEPS * stepMs ? t('about {time} ago', { time: duration(ageMs) }) : undefined;
+    return { label: topic, colour: COLOURS[i], values: values[i], remark };
   });
   return (
     <>
       <Chart
         label={lines.value.field || t('Payload')}
-        note={t('mean over {n}:', { n: duration(PERIODS_MS[lines.value.from.slice(1) as Since] / POINTS) })}
+        note={t('mean over {n}:', { n: duration(stepMs) })}
         times={times.map((time) => time / 1000)}
+        until={to / 1000}
         format={rounded}
         lines={drawn}
         height={200}

@@ -5,6 +5,7 @@ import { type Clock, within } from '../../../core/base/clock.ts';
 import type { Ledger } from '../../../core/base/flow/ledger.ts';
 import type { Log } from '../../../core/base/log/log.ts';
 import type { Metrics } from '../../../core/base/metrics.ts';
+import { PHRASES, phrase } from '../../../core/base/text/phrases.ts';
 import type { Engine } from '../../../core/broker/broker.ts';
 import type { Config } from '../../../gateway/config/config.ts';
 import { archivePath } from '../../../gateway/options.ts';
@@ -20,6 +21,8 @@ import { ArchiveThread } from '../thread.ts';
 /** Limits on concurrent and on listed replays. */
 const MOST_RUNNING = 4;
 const MOST_LISTED = 20;
+/** How long a change waits for the count of the messages that it would delete. */
+const FORECAST_MS = 5000;
 
 export interface PastParts {
   readonly broker: Engine;
@@ -29,6 +32,11 @@ export interface PastParts {
   readonly metrics: Metrics;
   readonly happenings: Happenings;
   readonly small: boolean;
+}
+
+/** 0 is no limit. */
+function isLowered(before: number, after: number): boolean {
+  return after > 0 && (before === 0 || after < before);
 }
 
 export class ArchiveWiring {
@@ -76,6 +84,27 @@ export class ArchiveWiring {
       this.recorder ??= new Recorder({ ...this.parts, archive });
     }
     this.recorder?.record(config.topics, keepMs);
+  }
+
+  /** Warnings of the recorded messages that apply() would delete. */
+  async forecast({ keepMs, maxSize }: RecordConfig): Promise<string[]> {
+    const [ages, shrinks] = [isLowered(this.config.keepMs, keepMs), isLowered(this.config.maxSize, maxSize)];
+    if (this.thread === null || !(ages || shrinks)) return [];
+    const archive = this.flushed(this.thread);
+    let warnings: string[] = [PHRASES.recordingUncounted];
+    const count = async (): Promise<void> => {
+      const { messages, bytes } = await archive.ask('sizes', null);
+      const aged = ages ? await archive.ask('older', keepMs) : 0;
+      const excess = shrinks ? Math.ceil(messages * (1 - maxSize / bytes)) : 0;
+      if (excess > aged) warnings = [phrase('recordingShrunk', { n: excess, to: messages })];
+      else warnings = aged > 0 ? [phrase('recordingAged', { n: aged, to: messages })] : [];
+    };
+    await within(
+      this.parts.clock,
+      FORECAST_MS,
+      count().catch(() => {}),
+    );
+    return warnings;
   }
 
   /** Starts sampling the console's metrics. */

@@ -31,7 +31,11 @@ export class RecordingPart implements Part {
   async prepare(transition: Transition): Promise<Prepared> {
     const { config } = transition.next;
     const { past, parts } = this;
-    if (past !== null) return touches(transition, 'record') ? { commit: () => past.apply(config.record) } : {};
+    if (past !== null) {
+      if (!touches(transition, 'record')) return {};
+      transition.effects.warnings.push(...(await past.forecast(config.record)));
+      return { commit: () => past.apply(config.record) };
+    }
     const hasConsole = transition.before === null && config.httpServer !== null;
     if (!hasConsole && config.site === null && config.record.topics.length === 0) return {};
     const { ArchiveWiring } = await import('./archive.ts');

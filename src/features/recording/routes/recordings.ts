@@ -166,10 +166,11 @@ export const RECORDING_ROUTES = [
       ),
       points: parameter('steps', whole(1, 2000), 300),
     },
-    reply: { data: arrayOf(RECORDED_SERIES) },
+    reply: { data: arrayOf(RECORDED_SERIES), meta: v.object({ from: MILLISECONDS, to: MILLISECONDS }) },
     handle: ({ query, found: recording }, { clock }) =>
       within(timesOf(query, clock.now()), async (range) => ({
         data: await recording.series({ filter: query.topic, field: query.field, ...range, points: query.points }),
+        meta: range,
       })),
   }),
   route('GET /recording/export', {

@@ -196,7 +196,11 @@ export class RulesControl implements RuleControl, Part {
       return {
         edit: editOf(name, { ...read, node: null }),
         plan: (kept, load) => planRule(['rules', name], read, kept, load),
-        warnings: [...read.warnings, ...[...ends].map((end) => end.join(': '))],
+        warnings: [
+          ...read.warnings,
+          ...[...ends].map((end) => end.join(': ')),
+          ...(this.engine?.abandonedAlarms(withNamed(config.rules, name, read.value)) ?? []),
+        ],
       };
     });
   }

@@ -218,7 +218,12 @@ export class WebAccess {
       const session = token === null ? null : this.fromSession(asking, token, changes);
       if (session !== null) return session;
       if (isOpen(settings)) return this.openCaller(asking, settings);
-      return fail('anonymous', undefined, '', this.challenge(asking));
+      return fail(
+        'anonymous',
+        settings.authType === 'jwt' ? PHRASES.tokenNeeded : undefined,
+        '',
+        this.challenge(asking),
+      );
     }
     if (isOpen(settings)) return this.openCaller(asking, settings);
     if (authorization.length > MAX_AUTHORIZATION) return this.refused(asking, 'credentials', 'too long');

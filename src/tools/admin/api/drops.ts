@@ -1,7 +1,7 @@
 // REST: why messages were dropped: the count of each reason, the latest cases, and the books.
 
 import * as v from 'valibot';
-import { DROP_REASONS, type DropCause, isIntended } from '../../../core/base/drops.ts';
+import { DROP_REASONS, type DropCause, type DropExplanation, isIntended } from '../../../core/base/drops.ts';
 import { receiverBlockOf } from '../../../core/base/receivers.ts';
 import type { ConsoleOptions } from '../admin.ts';
 import { type Caller, route } from '../http/route.ts';
@@ -9,7 +9,7 @@ import { arrayOf, FLAG, INT, MILLISECONDS, parameter, TEXT, type TypeOf, whole }
 import { booksOf } from './books.ts';
 import { searchIn } from './paging.ts';
 
-/** `kept`, here and below: how many of those counted were attempts whose message stays in its queue. */
+/** `kept`, here and below: how many of those counted were attempts whose message is in its queue again. */
 const REASON = v.object({ reason: TEXT, text: TEXT, intended: FLAG, count: INT, kept: INT });
 
 const DROP = v.object({
@@ -60,10 +60,16 @@ function sectionOf({ bridges }: ConsoleOptions, party: string, isSource: boolean
 }
 
 /** The configuration key that changes a drop; "" if there is none. */
-export function keyOf(options: ConsoleOptions, reason: DropCause, source: string, receiver: string): string {
+export function keyOf(
+  options: ConsoleOptions,
+  reason: DropCause,
+  source: string,
+  receiver: string,
+  explanation: DropExplanation = options.metrics.drops.explain(reason),
+): string {
   const section = sectionOf(options, receiver === '' ? source : receiver, receiver === '');
   const own = receiver === '' || section === null ? undefined : QUEUE_KEYS[reason];
-  const key: string = own ?? options.metrics.drops.explain(reason).key;
+  const key: string = own ?? explanation.key;
   if (key === 'auth.acl_file') {
     const realms = options.security?.() ?? [];
     return realms.some(({ rules }) => rules) && realms.every(({ aclFile }) => aclFile === null) ? 'auth.acl' : key;
@@ -100,12 +106,12 @@ export const DROP_ROUTES = [
         .map((drop) => ({ ...drop, topic: topicFor(caller, drop.reason, drop.topic) }))
         .filter(({ topic, source, receiver }) => query.search(topic, source, receiver))
         .slice(0, query.limit)
-        .map((drop) => ({
-          ...drop,
-          text: parts.metrics.drops.explain(drop.reason).text,
-          key: keyOf(parts, drop.reason, drop.source, drop.receiver),
-          intended: isIntended(drop.reason),
-        })),
+        .map(({ detail, ...drop }) => {
+          const { reason, source, receiver } = drop;
+          const explanation = detail ?? DROP_REASONS[reason];
+          const key = keyOf(parts, reason, source, receiver, explanation);
+          return { ...drop, text: explanation.text, key, intended: isIntended(reason) };
+        }),
     }),
   }),
   route('GET /drops/reasons', {

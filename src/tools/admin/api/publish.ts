@@ -6,6 +6,7 @@ import { setImmediate as nextRound } from 'node:timers/promises';
 import * as v from 'valibot';
 import { strictBase64 } from '../../../core/base/bytes/base64.ts';
 import type { Clock } from '../../../core/base/clock.ts';
+import { PHRASES } from '../../../core/base/text/phrases.ts';
 import type { Broker, LocalClient } from '../../../core/broker/broker.ts';
 import type { Hold } from '../../../core/mqtt/message.ts';
 import { MESSAGE_PROPERTIES, unmetRequirement } from '../../../core/mqtt/message-property.ts';
@@ -174,8 +175,7 @@ async function publish(
     client.close();
   }
   for (const reasonCode of await Promise.all(holds.map((hold) => settled(hold, clock)))) {
-    if (reasonCode === null)
-      failure ??= fail('unavailable', 'the message is not safe yet: a bridge or the disk is slow');
+    if (reasonCode === null) failure ??= fail('unavailable', PHRASES.publishWaits);
     else if (reasonCode >= 0x80) failure ??= fail('unavailable', `refused with reason code ${reasonCode}`);
   }
   return failure;

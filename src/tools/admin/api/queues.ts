@@ -31,6 +31,11 @@ const SHOWN_BYTES = 4096;
 /** An export holds this much at a time. */
 const EXPORT_BYTES = 64 * 1024;
 
+const BACKLOG = annotated(
+  v.object({ messages: INT, room_bytes: INT, full_in_ms: v.nullable(INT), key: v.nullable(TEXT) }),
+  { description: 'the messages that wait in memory under a limit of their own; absent if there are none' },
+);
+
 const QUEUE = component(
   'Queue',
   v.object({
@@ -51,7 +56,10 @@ const QUEUE = component(
     empty_in_ms: v.nullable(INT),
     delivered: INT,
     dropped: INT,
+    retried: annotated(INT, { description: 'the part of `dropped` that came back from the dead letters' }),
     moving_to: v.nullable(TEXT),
+    backlog: v.optional(BACKLOG),
+    memory_only: v.optional(annotated(INT, { description: 'the messages that are not in the store; not in lists' })),
     kept_by_purge: v.optional(
       annotated(INT, { description: 'the messages in flight that a purge leaves; not in lists' }),
     ),
@@ -88,8 +96,9 @@ const PURGED = v.object({ purged: INT, kept: v.optional(INT) });
 const MOVED = component('QueueMove', v.object({ moved: INT, left: INT, running: FLAG }));
 
 function queueRow(control: QueueControl, queue: Queue): QueueJson {
-  const { state, key, paused, problem, oldestAgeMs, growth, fullInMs, emptyInMs, movingTo } = control.view(queue);
-  const { limits, totals, roomBytes } = queue;
+  const view = control.view(queue);
+  const { state, key, paused, problem, oldestAgeMs, growth, fullInMs, emptyInMs, movingTo } = view;
+  const { limits, totals, roomBytes, backlogRoomBytes } = queue;
   return {
     name: queue.name,
     state,
@@ -108,7 +117,16 @@ function queueRow(control: QueueControl, queue: Queue): QueueJson {
     empty_in_ms: emptyInMs,
     delivered: totals.delivered - totals.moved,
     dropped: totals.dropped,
+    retried: totals.retried,
     moving_to: movingTo,
+    ...(backlogRoomBytes !== null && {
+      backlog: {
+        messages: queue.backlogLength,
+        room_bytes: backlogRoomBytes,
+        full_in_ms: view.backlogFullInMs,
+        key: view.backlogKey,
+      },
+    }),
     limits: {
       max_count: limits.maxCount,
       max_size: limits.maxBytes,
@@ -251,7 +269,7 @@ export const QUEUE_ROUTES = [
     reply: { data: QUEUE },
     handle: async ({ found: { queue, control } }) => {
       const kept = await queue.keptByPurge();
-      return { data: { ...queueRow(control, queue), kept_by_purge: kept } };
+      return { data: { ...queueRow(control, queue), kept_by_purge: kept, memory_only: queue.countUnstored() } };
     },
   }),
   route('DELETE /queues/{name}', {

@@ -93,6 +93,12 @@ export const SETTING_ROUTES = [
     reply: { data: arrayOf(arrayOf(TEXT)) },
     handle: (_, { config }) => ({ data: config.keptKeys?.() ?? [] }),
   }),
+  route('GET /config/files', {
+    text: 'reads the configuration files, and warns if they have edits that are not loaded, or not valid',
+    role: 'viewer',
+    reply: { data: v.object({ warnings: arrayOf(TEXT) }) },
+    handle: async (_, { config }) => ({ data: { warnings: (await config.unloaded?.()) ?? [] } }),
+  }),
   route('POST /config', {
     text: 'sets keys until the next restart or keeps them, or only checks them; `expected` has values that must hold',
     role: 'admin',

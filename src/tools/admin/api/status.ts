@@ -38,6 +38,8 @@ const NODE = v.object({
   /** The keys that take effect at the next start, with the values that they have until then. */
   waiting: v.optional(arrayOf(v.object({ key: arrayOf(TEXT), in_force: ANY }))),
   config_file: v.optional(v.nullable(TEXT)),
+  /** Whether queues are kept in a store. */
+  has_store: v.optional(FLAG),
   node_version: TEXT,
   memory: INT,
   cpu: NUMBER,
@@ -71,6 +73,7 @@ function nodeRow(parts: RouteParts): NodeJson {
     ...(config.trialStatus?.() ?? { confirm_in_ms: null }),
     ...config.unsettled?.(),
     config_file: parts.configFile,
+    has_store: parts.broker.queues?.durable === true,
     node_version: nodeVersion,
     memory: residentBytes(),
     cpu: process.cpuPercent() / 100,

@@ -94,7 +94,8 @@ async function drops(work: Work, options: InputOf<'GET /drops'> & { readonly lim
     .map(withoutKept)
     .filter(({ count }) => count > 0)
     .slice(0, options.limit);
-  say(work, rows, table(DROP_COLUMNS, rows) + (anyKept ? KEPT_NOTE : ''));
+  const anyJobKept = data.some(({ kept, reason }) => kept > 0 && reason !== 'dead-letter');
+  say(work, rows, table(DROP_COLUMNS, rows) + (anyJobKept ? KEPT_NOTE : ''));
 }
 
 /** Adds `follow`, `drops` and `books`. */

@@ -4,6 +4,7 @@ import type { Command } from 'commander';
 import { GatewayError } from '../../../core/base/errors.ts';
 import type { QueuedMessageJson, QueueJson } from '../../admin/api/queues.ts';
 import type { ReplyOf } from '../../admin/client.ts';
+import { nearestLimit } from '../../admin/queue-limit.ts';
 import { type Column, column, durationText, sizeColumn, timeColumn } from './table.ts';
 import {
   type Adder,
@@ -28,7 +29,9 @@ function spanText(ms: number | null): string {
   return ms === null ? '' : durationText(ms / 1000);
 }
 
-function noteOf({ state, key, problem, moving_to: to }: QueueJson): string {
+function noteOf(queue: QueueJson): string {
+  const { state, problem, moving_to: to } = queue;
+  const { key } = nearestLimit(queue);
   if (to !== null) return `moving to ${to}`;
   if (state === 'unclaimed') return 'not configured: move or delete it';
   return [key && `see ${key}`, problem].filter(Boolean).join('; ');
@@ -40,7 +43,7 @@ const QUEUES: readonly Column<QueueJson>[] = [
   column('MESSAGES', 'messages', true),
   sizeColumn('BYTES', 'bytes'),
   { title: 'OLDEST', right: true, value: (row) => spanText(row.messages > 0 ? row.oldest_age_ms : null) },
-  { title: 'FULL IN', right: true, value: (row) => spanText(row.full_in_ms || null) },
+  { title: 'FULL IN', right: true, value: (row) => spanText(nearestLimit(row).fullInMs || null) },
   { title: 'EMPTY IN', right: true, value: (row) => spanText(row.empty_in_ms || null) },
   column('DEAD', 'dead_letters', true),
   { title: 'NOTE', value: noteOf },

@@ -32,7 +32,6 @@ export const REFUSAL_WORDS: Readonly<Record<string, string>> = {
   'no_auth asks for no login, and jwt accepts only tokens': 'no_auth 不要求登录，而 jwt 只接受令牌',
   'topics below $SYS belong to the gateway': '$SYS 下的主题属于网关',
   'this user can be changed only in the configuration file': '此用户只能在配置文件中修改',
-  'the message is not safe yet: a bridge or the disk is slow': '消息尚未安全保存：桥接或磁盘较慢',
   'this gateway is a standby; ask the owner': '此网关是备用节点；请向主节点发出请求',
   'no such file': '没有这个文件',
   'prefix must be the beginning of a topic, without wildcards': 'prefix 必须是主题的开头部分，且不含通配符',

@@ -27,6 +27,8 @@ export const me = createStore<MeJson | null | undefined>(undefined);
 export const left = createStore(false);
 /** Whether the gateway has no user who could log in. */
 export const lacksUser = createStore(false);
+/** Whether the gateway has asked for a token rather than a password. */
+export const wantsToken = createStore(false);
 /** Whether the last call reached the gateway. */
 export const reachable = createStore(true);
 /** Counts the calls of this page that may have changed something. */
@@ -80,8 +82,11 @@ export async function exchange<Id extends OperationId>(id: Id, input: object = {
   const reply = readReply<Id>(...(await send(requestFor(id, input))));
   if (!id.startsWith('GET') && !id.endsWith('/test') && !('dry_run' in input)) changes.set(changes.get() + 1);
   if (!(reply instanceof ApiError)) return reply;
-  if (reply.status === 401 && id !== 'POST /login') lacksUser.set(reply.detail === PHRASES.firstUser);
-  if (reply.status === 401 && id !== 'POST /login' && me.get() !== undefined) me.set(null);
+  if (reply.status === 401 && id !== 'POST /login') {
+    lacksUser.set(reply.detail === PHRASES.firstUser);
+    wantsToken.set(reply.detail === PHRASES.tokenNeeded);
+    if (me.get() !== undefined) me.set(null);
+  }
   throw reply;
 }
 

@@ -25,6 +25,11 @@ export function trackKey(bridge: Pick<BridgeActivity, 'kind' | 'type' | 'name'>,
   return `${bridge.kind}/${bridge.type ?? ''}/${bridge.name}/${way}/${index}`;
 }
 
+/** Where a bridge stands in the configuration. */
+export function pathOf({ kind, type, name }: Pick<BridgeActivity, 'kind' | 'type' | 'name'>): string[] {
+  return ['bridges', kind, ...(type === null ? [] : [type]), name];
+}
+
 /** All rules of a bridge. In a two-way bridge, `rules` holds the sending ones and the receiving ones are separate. */
 export function tracksOf(bridge: BridgeActivity): Track[] {
   const ways = waysOf(bridge.type);

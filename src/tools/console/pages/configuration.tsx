@@ -15,11 +15,11 @@ import { node } from '../lib/node.ts';
 import { place } from '../lib/route.ts';
 import { KeyBook, type Setting, settings, unsetSettings } from '../lib/settings.ts';
 import { useStore } from '../lib/store.ts';
-import { language, t } from '../lib/words.ts';
+import { answerText, language, t } from '../lib/words.ts';
 import { Preview, problemsText, tellChange, tellOutcome } from '../ui/changes.tsx';
 import { Degraded } from '../ui/degraded.tsx';
 import { KeepCheck } from '../ui/keep-check.tsx';
-import { Alert, Button, Check, Empty, Failed, IconButton, Panel, SearchBox } from '../ui/parts.tsx';
+import { Alert, Badge, Button, Check, Empty, Failed, IconButton, Panel, SearchBox } from '../ui/parts.tsx';
 import { useProblemFocus } from '../ui/problem-focus.ts';
 import { Unsettled } from '../ui/unsettled.tsx';
 
@@ -27,6 +27,8 @@ import { Unsettled } from '../ui/unsettled.tsx';
 type Staged = ReadonlyMap<string, { readonly text: string; readonly seen: Setting }>;
 
 const LOOK_MS = 5000;
+/** Each look makes the gateway read and check its files. */
+const FILES_LOOK_MS = 15_000;
 /** As in a file, it gives a key its default. */
 const UNSET = 'null';
 /** To hand one of these back could bring back a login that was taken away. */
@@ -213,6 +215,20 @@ function StagedBar({ staged, probation, onDone, onDrop }: StagedProps) {
   );
 }
 
+function Unloaded({ warnings = [] }: { readonly warnings?: readonly string[] }) {
+  if (warnings.length === 0) return null;
+  return (
+    <ul class="plain alarms" aria-label={t('Configuration files')}>
+      {warnings.map((text) => (
+        <li key={text}>
+          <Badge state="warn" text={t('not loaded')} />
+          <span>{answerText(text)}</span>
+        </li>
+      ))}
+    </ul>
+  );
+}
+
 /** All keys, with their texts in the language of the page. */
 async function loadKeys(): Promise<readonly KeyInfo[]> {
   const { data: rows } = await call('GET /config/keys');
@@ -231,10 +247,12 @@ export function ConfigurationPage() {
   const config = useData('GET /config', {}, LOOK_MS);
   const keys = useLoaded(loadKeys, 'keys');
   const keptKeys = useData('GET /config/kept/keys', {}, LOOK_MS);
+  const files = useData('GET /config/files', {}, FILES_LOOK_MS);
   const canKeep = useKeeping() !== null;
   const refresh = (): void => {
     config.reload();
     keptKeys.reload();
+    files.reload();
   };
   // A link may name a key, which may well have its default value.
   const [search, setSearch] = useState(place.get().rest);
@@ -311,6 +329,7 @@ export function ConfigurationPage() {
         )}
       </div>
       <Degraded />
+      <Unloaded warnings={files.value?.warnings} />
       {preview.value !== null && (
         <Panel title={staged.size === 0 ? t('If the file were reloaded now') : t('If these changes were applied')}>
           <Preview report={preview.value} />

@@ -114,7 +114,7 @@ export function DropsPage() {
         {t('A message that no subscription matches, or that a subscriber may not read, is not listed here.')}{' '}
         <a href={hrefOf('follow', '#')}>{t('Follow live messages')}</a>
       </p>
-      {value?.some(({ kept }) => kept > 0) && (
+      {value?.some(({ kept, reason }) => kept > 0 && reason !== 'dead-letter') && (
         <p class="note">
           {t('Results of work were rejected, but their jobs were kept.')} <a href={hrefOf('queues')}>{t('Queues')}</a>
         </p>

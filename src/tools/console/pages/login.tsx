@@ -1,7 +1,7 @@
 // Login by user and password, or by token if the gateway accepts tokens.
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { ApiError } from '../../admin/client.ts';
-import { FIRST_USER, lacksUser, login, textOf, whoAmI } from '../lib/api.ts';
+import { FIRST_USER, lacksUser, login, textOf, wantsToken, whoAmI } from '../lib/api.ts';
 import { useAction, useForm } from '../lib/form.ts';
 import { useStore } from '../lib/store.ts';
 import { t } from '../lib/words.ts';
@@ -41,7 +41,7 @@ export function LoginPage({ again = false }: { readonly again?: boolean }) {
     const timer = setInterval(() => whoAmI().catch(() => {}), LOOK_MS);
     return () => clearInterval(timer);
   }, [isEmpty]);
-  const [token, setToken] = useState<string | null>(null);
+  const [token, setToken] = useState<string | null>(wantsToken.get() ? '' : null);
   const { busy, error, run } = useAction(() => login(token === null ? values : { token: token.trim() }));
   return (
     <div class="login">

@@ -12,8 +12,9 @@ import { bridges, type Happening, happenings, series, stats, useData, useLoaded 
 import { node } from '../lib/node.ts';
 import { hrefOf } from '../lib/route.ts';
 import { useStore } from '../lib/store.ts';
-import { directionOf, shownState } from '../lib/tracks.ts';
+import { directionOf } from '../lib/tracks.ts';
 import { answerText, t } from '../lib/words.ts';
+import { BridgeBadge } from '../ui/bridge-state.tsx';
 import { BYTE_STEPS, Chart, type ChartLine } from '../ui/chart.tsx';
 import { Degraded } from '../ui/degraded.tsx';
 import { Histogram } from '../ui/histogram.tsx';
@@ -184,7 +185,7 @@ function BridgeStates() {
             {bridge.name}
           </a>
           <span class="muted">{directionOf(bridge)}</span>
-          <Badge state={shownState(bridge)} />
+          <BridgeBadge bridge={bridge} />
         </li>
       ))}
     </ul>

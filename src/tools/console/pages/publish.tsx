@@ -1,17 +1,19 @@
 // The publish form, with all MQTT 5 publisher properties and browser-stored templates. Publishes through the API.
 import { useState } from 'preact/hooks';
+import { PHRASES } from '../../../core/base/text/phrases.ts';
 import type { Qos } from '../../../core/mqtt/packet.ts';
-import type { InputOf } from '../../admin/client.ts';
-import { call } from '../lib/api.ts';
+import { ApiError, type InputOf } from '../../admin/client.ts';
+import { call, textOf } from '../lib/api.ts';
 import { encodeText, fromBase64, fromHex, toBase64 } from '../lib/bytes.ts';
-import { type Binding, type Form, type Problems, useForm } from '../lib/form.ts';
+import { type Binding, type Form, type Problems, useAction, useForm } from '../lib/form.ts';
+import { hrefOf } from '../lib/route.ts';
 import { dropTemplate, keepTemplate, type PublishTemplate, templates } from '../lib/templates.ts';
 import { readUserProperties } from '../lib/user-properties.ts';
 import { t } from '../lib/words.ts';
 import { QosField } from '../ui/form.tsx';
 import { ActionForm, Aside, Button, Check, Panel, SelectField, TextField } from '../ui/parts.tsx';
 import { useProblemFocus } from '../ui/problem-focus.ts';
-import { attempt } from '../ui/toast.tsx';
+import { tell } from '../ui/toast.tsx';
 
 const EMPTY = {
   topic: '',
@@ -148,16 +150,28 @@ function PropertyFields({ field }: Form<Fields>) {
   );
 }
 
+/** Resolves to true if the gateway has the message, but has not acknowledged it in time. Never rejects. */
+async function publish(body: InputOf<'POST /mqtt/publish'>['body'], topic: string): Promise<boolean> {
+  try {
+    await call('POST /mqtt/publish', { body });
+    tell(t('Published to {n}.', { n: topic }));
+  } catch (error) {
+    if (error instanceof ApiError && error.detail === PHRASES.publishWaits) return true;
+    tell(textOf(error), true);
+  }
+  return false;
+}
+
 export function Publish() {
   const [problems, setProblems] = useState<Problems>();
   const form = useForm(EMPTY, problems);
   const { values: fields, field, set } = form;
   const around = useProblemFocus<HTMLDivElement>(problems);
+  const { busy, value: waits, run } = useAction(publish, fields);
   const submit = (): void => {
     const made = bodyOf(fields);
     setProblems('problems' in made ? made.problems : undefined);
-    if ('body' in made)
-      void attempt(() => call('POST /mqtt/publish', made), t('Published to {n}.', { n: fields.topic }));
+    if ('body' in made) run(made.body, fields.topic);
   };
   return (
     <Panel title={t('Publish')}>
@@ -183,10 +197,17 @@ export function Publish() {
         <div class="line">
           <Check label="RETAIN" {...asFlag(field('retain'))} />
           <span class="spring" />
+          {busy && <span class="muted">{t('Waiting for the acknowledgement.')}</span>}
           <Button kind="primary" type="submit">
             {t('Publish')}
           </Button>
         </div>
+        {waits === true && (
+          <p class="warn-text" role="alert">
+            {t('The message waits for a bridge or the disk. Publishing it again would send it twice.')}{' '}
+            <a href={hrefOf('queues')}>{t('Queues')}</a>
+          </p>
+        )}
       </ActionForm>
     </Panel>
   );

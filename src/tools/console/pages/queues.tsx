@@ -2,7 +2,9 @@
 import { useState } from 'preact/hooks';
 import type { QueuedMessageJson, QueueJson } from '../../admin/api/queues.ts';
 import type { ReplyOf } from '../../admin/client.ts';
+import { nearestLimit } from '../../admin/queue-limit.ts';
 import { call, can, textOf, urlOf } from '../lib/api.ts';
+import { useAction } from '../lib/form.ts';
 import { bytes, count, date, duration, exact, short } from '../lib/format.ts';
 import { useData, useLoaded, useReply } from '../lib/live.ts';
 import { go, hrefOf, place } from '../lib/route.ts';
@@ -31,20 +33,43 @@ const LISTED = 200;
 
 type Contents = 'messages' | 'dead-letters';
 
-function State({ queue: { state, paused } }: { readonly queue: QueueJson }) {
+function State({ queue }: { readonly queue: QueueJson }) {
+  const { state, paused } = queue;
   const looks = {
     online: ['good', t('receiver online')],
     offline: paused ? ['warn', t('queue paused')] : ['down', t('receiver offline')],
     full: ['bad', t('queue full')],
     unclaimed: ['warn', t('no receiver')],
   };
-  return <Badge state={looks[state][0]} text={looks[state][1]} />;
+  return (
+    <>
+      <Badge state={looks[state][0]} text={looks[state][1]} />{' '}
+      {state !== 'full' && nearestLimit(queue).isFull && <Badge state="bad" text={t('backlog full')} />}
+    </>
+  );
 }
 
-function forecast({ moving_to: to, full_in_ms: fullInMs, empty_in_ms: emptyInMs }: QueueJson): string {
+function forecast(queue: QueueJson): string {
+  const { moving_to: to, empty_in_ms: emptyInMs } = queue;
+  const { fullInMs } = nearestLimit(queue);
   if (to !== null) return t('moving to {name}', { name: to });
   if (emptyInMs) return t('empty in {time}', { time: duration(emptyInMs) });
   return fullInMs ? t('full in {time}', { time: duration(fullInMs) }) : '–';
+}
+
+function room({ room_bytes: own, messages, backlog }: QueueJson): string {
+  const size = own === null ? '–' : bytes(own);
+  if (backlog === undefined) return size;
+  const inBacklog = t('{size} in the backlog', { size: bytes(backlog.room_bytes) });
+  return backlog.messages === messages ? inBacklog : `${inBacklog}, ${t('{size} for other messages', { size })}`;
+}
+
+function survival({ durable, messages, memory_only: unstored = 0 }: QueueJson): string {
+  if (unstored === 0) return durable ? t('yes') : t('no');
+  const values = { n: exact(unstored), total: exact(messages) };
+  return unstored === messages
+    ? t('no: {n} only in memory', values)
+    : t('in part: {n} of {total} only in memory', values);
 }
 
 function oldest({ messages, oldest_age_ms: ageMs }: QueueJson): string {
@@ -168,13 +193,14 @@ function Messages({ queue, contents, onChanged }: ContentsProps) {
   );
   const empty = dead ? t('There are no dead letters.') : t('No message is waiting.');
   const [purging, setPurging] = useState(false);
-  const retry = (): void =>
-    void call('POST /queues/{name}/dead-letters/retry', { name })
+  const retry = useAction(() =>
+    call('POST /queues/{name}/dead-letters/retry', { name })
       .then(tellMoved, (problem: unknown) => tell(textOf(problem), true))
-      .then(onChanged);
+      .then(onChanged),
+  );
   const tools = total > 0 && (
     <>
-      {dead && <Button onClick={retry}>{t('Retry all')}</Button>}
+      {dead && <Button onClick={retry.run}>{t('Retry all')}</Button>}
       <a class="button" href={urlOf(`GET /queues/{name}/${contents}/export`, { name })} download>
         {t('Export')}
       </a>
@@ -204,6 +230,7 @@ function QueueDetail({ name }: { readonly name: string }) {
     go('queues');
   };
   const unclaimed = queue.state === 'unclaimed';
+  const { key } = nearestLimit(queue);
   const tools = (
     <>
       {can('admin') && /^(mqtt|nng):/.test(name) && queue.messages > 0 && (
@@ -231,14 +258,14 @@ function QueueDetail({ name }: { readonly name: string }) {
           rows={[
             [t('State'), <State key="state" queue={queue} />],
             ...(queue.problem === null ? [] : [[t('Reason'), answerText(queue.problem)] as const]),
-            ...(queue.key === null ? [] : [[t('For more room'), <KeyLink key="key" name={queue.key} />] as const]),
+            ...(key === null ? [] : [[t('For more room'), <KeyLink key="key" name={key} />] as const]),
             [t('Size'), bytes(queue.bytes)],
-            [t('Room left'), queue.room_bytes === null ? '–' : bytes(queue.room_bytes)],
+            [t('Room left'), room(queue)],
             [t('Oldest message'), oldest(queue)],
             [t('Forecast'), forecast(queue)],
             [t('Delivered'), count(queue.delivered)],
-            [t('Dropped'), count(queue.dropped)],
-            [t('Survives a restart'), queue.durable ? t('yes') : t('no')],
+            [t('Dropped'), count(queue.dropped - queue.retried)],
+            [t('Survives a restart'), survival(queue)],
           ]}
         />
       </Panel>
@@ -275,7 +302,10 @@ function QueueList() {
     { title: t('Dead letters'), look: 'number', cell: (queue) => count(queue.dead_letters) },
     {
       title: t('Forecast'),
-      cell: (queue) => (queue.key === null || queue.empty_in_ms ? forecast(queue) : <KeyLink name={queue.key} />),
+      cell: (queue) => {
+        const { key } = nearestLimit(queue);
+        return key === null || queue.empty_in_ms ? forecast(queue) : <KeyLink name={key} />;
+      },
     },
   ];
   return (

@@ -9,7 +9,10 @@ export interface ChartLine {
   readonly label: string;
   /** Name of a colour of the style sheet: "one" for --line-one. */
   readonly colour: string;
-  readonly values: (number | null)[];
+  /** null leaves a gap, and the line is drawn across undefined. */
+  readonly values: (number | null | undefined)[];
+  /** Follows the newest value in the legend, such as its age. */
+  readonly remark?: string;
   /** The values as the legend shows them, if not in the chart's format. */
   readonly texts?: readonly (string | null)[];
 }
@@ -60,12 +63,13 @@ interface Drawing {
   readonly spans: boolean;
   /** Called at draw time. */
   readonly marks: () => readonly Mark[];
+  readonly until: () => number | undefined;
   /** Receives the point under the pointer, or null. */
   readonly onPoint: (index: number | null) => void;
 }
 
 function optionsOf(probe: HTMLElement, width: number, height: number, drawing: Drawing): uPlot.Options {
-  const { lines, format, steps, spans, marks, onPoint } = drawing;
+  const { lines, format, steps, spans, marks, until, onPoint } = drawing;
   const axis = { stroke: resolved(probe, 'muted'), font: '11px system-ui, sans-serif' };
   const grid = { stroke: resolved(probe, 'line'), width: 1 };
   return {
@@ -78,9 +82,12 @@ function optionsOf(probe: HTMLElement, width: number, height: number, drawing: D
       draw: [(plot) => drawMarks(plot, probe, marks())],
     },
     cursor: { drag: { x: false, y: false }, points: { size: 6 } },
-    scales: { x: { range: timeRange }, y: spans ? {} : { range: (_, __, max) => [0, max > 0 ? max * 1.15 : 1] } },
+    scales: {
+      x: { range: (plot, min, max) => timeRange(plot, until()) ?? [min, max] },
+      y: spans ? {} : { range: (_, __, max) => [0, max > 0 ? max * 1.15 : 1] },
+    },
     axes: [
-      { ...axis, grid: { show: false }, ticks: { show: false }, space: 70, size: 24, values: clockTicks },
+      { ...axis, grid: { show: false }, ticks: { show: false }, space: 80, size: 24, values: clockTicks },
       {
         ...axis,
         grid,
@@ -95,7 +102,7 @@ function optionsOf(probe: HTMLElement, width: number, height: number, drawing: D
       {},
       ...lines.map(({ label, colour }) => {
         const stroke = resolved(probe, `line-${colour}`);
-        return { label, stroke, fill: faded(stroke), width: 1.6, points: { show: spans, size: 4 }, spanGaps: spans };
+        return { label, stroke, fill: faded(stroke), width: 1.6, points: { show: spans, size: 4 } };
       }),
     ],
   };
@@ -114,10 +121,13 @@ const DAYS_SECONDS = 2 * 86_400;
 
 function clockTicks(_: uPlot, ticks: number[]): string[] {
   const span = (ticks.at(-1) ?? 0) - (ticks[0] ?? 0);
+  const dayOf = (ms: number): string => date(ms).slice(5, 10);
+  const isToday = ticks.every((tick) => dayOf(tick * 1000) === dayOf(Date.now()));
   return ticks.map((tick) => {
     const ms = tick * 1000;
     // Seconds, minutes or days, depending on the axis span.
-    if (span > DAYS_SECONDS) return date(ms).slice(5, 10);
+    if (span > DAYS_SECONDS && clock(ms) === '00:00:00') return dayOf(ms);
+    if (span > HOUR_SECONDS && !isToday) return date(ms).slice(5, 16);
     return span > HOUR_SECONDS ? clock(ms).slice(0, 5) : clock(ms);
   });
 }
@@ -125,11 +135,11 @@ function clockTicks(_: uPlot, ticks: number[]): string[] {
 /** Minimum span of a chart, in seconds. */
 const LEAST_SECONDS = 60;
 
-/** Derives the range from the data, because uPlot would give a single point a whole day; unchanged without data. */
-function timeRange(plot: uPlot, min: number, max: number): uPlot.Range.MinMax {
+/** Derives the range from the data, because uPlot would give a single point a whole day; null without data. */
+function timeRange(plot: uPlot, until: number | undefined): uPlot.Range.MinMax | null {
   const [times] = plot.data;
-  const last = times.at(-1);
-  if (last === undefined) return [min, max];
+  if (times.length === 0) return null;
+  const last = until ?? times[times.length - 1];
   return last - times[0] >= LEAST_SECONDS ? [times[0], last] : [last - LEAST_SECONDS, last];
 }
 
@@ -150,6 +160,7 @@ function Legend({ times, lines, format, marks, spans, note, at }: LegendProps) {
       {lines.map((line) => (
         <span key={line.label} class={`legend-${line.colour}`}>
           {line.label} <b>{shownOf(line)}</b>
+          {at === null && line.remark && ` (${line.remark})`}
         </span>
       ))}
       {at !== null && <time class="chart-time">{momentText(times, at)}</time>}
@@ -167,7 +178,9 @@ interface ChartProps {
   /** Axis steps that suit the format; 1, 2, 5 by default. */
   readonly steps?: number[];
   readonly marks?: readonly Mark[];
-  /** Lines bridge missing values, and the scale need not start at 0. */
+  /** Where the time axis ends, if not at the last of `times`. */
+  readonly until?: number;
+  /** The values are single readings: each gets a dot, and the scale need not start at 0. */
   readonly spans?: boolean;
   /** Says in the legend what its values are. */
   readonly note?: string;
@@ -181,6 +194,7 @@ export function Chart({
   height = 150,
   steps,
   marks = NO_MARKS,
+  until,
   spans = false,
   note = '',
 }: ChartProps) {
@@ -191,8 +205,8 @@ export function Chart({
   const data: uPlot.AlignedData = [times, ...lines.map(({ values }) => values)];
   const latest = useRef(data);
   latest.current = data;
-  const shownMarks = useRef(marks);
-  shownMarks.current = marks;
+  const shown = useRef({ marks, until });
+  shown.current = { marks, until };
   // uPlot takes its lines once, and fails on data with another number of them.
   const shape = lines.map(({ colour }) => colour).join();
   const [point, setPoint] = useState<number | null>(null);
@@ -200,7 +214,15 @@ export function Chart({
     const at = box.current;
     if (at === null || probe.current === null) return;
     const width = (): number => Math.max(120, at.clientWidth);
-    const drawing = { lines, format, steps, spans, marks: () => shownMarks.current, onPoint: setPoint };
+    const drawing = {
+      lines,
+      format,
+      steps,
+      spans,
+      marks: () => shown.current.marks,
+      until: () => shown.current.until,
+      onPoint: setPoint,
+    };
     const drawn = new uPlot(optionsOf(probe.current, width(), height, drawing), latest.current, at);
     plot.current = drawn;
     const watcher = new ResizeObserver(() => drawn.setSize({ width: width(), height }));
@@ -215,7 +237,9 @@ export function Chart({
   useEffect(() => plot.current?.setData(latest.current), [times, lines, marks]);
   // The newest values, or those under the pointer.
   const at = point !== null && point < length ? point : null;
-  const words = lines.map((line) => `${line.label}: ${wordOf(line, null, spans, format)}`).join(', ');
+  const words = lines
+    .map((line) => `${line.label}: ${wordOf(line, null, spans, format)} ${line.remark ?? ''}`.trimEnd())
+    .join(', ');
   return (
     <figure class="chart">
       <figcaption>
@@ -231,14 +255,14 @@ export function Chart({
 /** @param spans the line is drawn across missing values, so it has that of its last point before `point` */
 function wordOf({ values, texts }: ChartLine, point: number | null, spans: boolean, format: Format): string {
   const end = point ?? values.length - 1;
-  const at = spans ? values.findLastIndex((value, i) => i <= end && value !== null) : end;
+  const at = spans ? values.findLastIndex((value, i) => i <= end && value !== undefined) : end;
   const value = values[at] ?? null;
   return value === null ? '–' : (texts?.[at] ?? format(value));
 }
 
 /** Whether the point lies clearly behind the last value of the line. */
 function hasEnded({ values }: ChartLine, times: number[], at: number): boolean {
-  const last = values.findLastIndex((value) => value !== null);
+  const last = values.findLastIndex((value) => typeof value === 'number');
   return last < 0 || times[at] - times[last] > reachOf(times);
 }
 

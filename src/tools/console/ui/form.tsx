@@ -56,25 +56,39 @@ export function FormDialog(props: FormDialogProps) {
     return null;
   });
   const body = useProblemFocus<HTMLDivElement>(problems ?? error);
+  const [isFilled, setFilled] = useState(false);
+  const [asking, setAsking] = useState(false);
   return (
-    <Dialog title={title} onClose={onClose} wide={wide}>
-      <ActionForm onSend={run} noValidate autocomplete="off">
-        <div class="dialog-body" ref={body}>
-          {keepable && <TrialNote />}
-          {children}
-          <Failed error={error} />
-        </div>
-        <footer class="dialog-foot">
-          {enable && <Check label={t('Enabled')} {...enable} />}
-          {keepable && <KeepCheck />}
-          <span class="spring" />
-          <Button onClick={onClose}>{t('Cancel')}</Button>
-          <Button kind="primary" type="submit" disabled={busy || incomplete}>
-            {t('Save')}
-          </Button>
-        </footer>
-      </ActionForm>
-    </Dialog>
+    <>
+      <Dialog title={title} onClose={onClose} onDismiss={isFilled ? () => setAsking(true) : undefined} wide={wide}>
+        <ActionForm onSend={run} onInput={() => setFilled(true)} noValidate autocomplete="off">
+          <div class="dialog-body" ref={body}>
+            {keepable && <TrialNote />}
+            {children}
+            <Failed error={error} />
+          </div>
+          <footer class="dialog-foot">
+            {enable && <Check label={t('Enabled')} {...enable} />}
+            {keepable && <KeepCheck />}
+            <span class="spring" />
+            <Button onClick={onClose}>{t('Cancel')}</Button>
+            <Button kind="primary" type="submit" disabled={busy || incomplete}>
+              {t('Save')}
+            </Button>
+          </footer>
+        </ActionForm>
+      </Dialog>
+      {asking && (
+        <Confirm
+          title={t('Discard your changes?')}
+          action={t('Discard')}
+          onYes={async () => onClose()}
+          onClose={() => setAsking(false)}
+        >
+          <p>{t('What you have entered is not saved yet.')}</p>
+        </Confirm>
+      )}
+    </>
   );
 }
 

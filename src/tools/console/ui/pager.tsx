@@ -16,13 +16,13 @@ export function Pager({ meta, onPage }: { readonly meta: MetaJson; readonly onPa
           n: count(meta.count),
         })}
       </span>
-      <Button disabled={meta.page <= 1} onClick={() => onPage(meta.page - 1)}>
+      <Button data-repeats disabled={meta.page <= 1} onClick={() => onPage(meta.page - 1)}>
         {t('Back')}
       </Button>
       <span>
         {meta.page} / {pages}
       </span>
-      <Button disabled={!meta.hasnext} onClick={() => onPage(meta.page + 1)}>
+      <Button data-repeats disabled={!meta.hasnext} onClick={() => onPage(meta.page + 1)}>
         {t('Next')}
       </Button>
     </nav>

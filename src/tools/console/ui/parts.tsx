@@ -62,24 +62,14 @@ export function Badge({ state, text }: { readonly state: string; readonly text?:
   return <span class={`badge ${TONES[state] ?? 'calm'}`}>{text ?? t(state)}</span>;
 }
 
-type ClickHandler = ButtonHTMLAttributes<HTMLButtonElement>['onClick'];
-
-/** Ignores the second click of a double click, which would act twice, or on what has moved under the pointer. */
-function once(onClick: ClickHandler): ClickHandler {
-  return (event) => (event.detail > 1 ? event.preventDefault() : onClick?.(event));
-}
-
 export function Button({
   icon,
   kind = '',
   children,
-  onClick,
   ...rest
 }: Children & { readonly icon?: string; readonly kind?: string } & ButtonHTMLAttributes<HTMLButtonElement>) {
-  // Only a button of a special kind starts something.
-  const click = kind === '' ? onClick : once(onClick);
   return (
-    <button type="button" class={`button ${kind}`} onClick={click} {...rest}>
+    <button type="button" class={`button ${kind}`} {...rest}>
       {icon !== undefined && <Icon name={icon} />}
       {children !== undefined && <span>{children}</span>}
     </button>
@@ -90,11 +80,10 @@ export function Button({
 export function IconButton({
   icon,
   label,
-  onClick,
   ...rest
 }: { readonly icon: string; readonly label: string } & ButtonHTMLAttributes<HTMLButtonElement>) {
   return (
-    <button type="button" class="icon-button" aria-label={label} title={label} onClick={once(onClick)} {...rest}>
+    <button type="button" class="icon-button" aria-label={label} title={label} {...rest}>
       <Icon name={icon} />
     </button>
   );
@@ -184,10 +173,11 @@ export function SelectField<T extends string>({
   options,
   hint,
   problem,
+  wide,
   disabled,
-}: ChoiceProps<T> & { readonly hint?: string; readonly problem?: string | null; readonly disabled?: boolean }) {
+}: ChoiceProps<T> & Pick<TextProps, 'hint' | 'problem' | 'wide' | 'disabled'>) {
   return (
-    <Field label={label} hint={hint} problem={problem}>
+    <Field label={label} hint={hint} problem={problem} wide={wide}>
       {(ids) => (
         <select
           value={value}
@@ -369,12 +359,15 @@ export function Facts({ rows }: { readonly rows: readonly (readonly [string, Com
 export function Dialog({
   title,
   onClose,
+  onDismiss,
   wide = false,
   role,
   children,
 }: Children & {
   readonly title: string;
   readonly onClose: () => void;
+  /** Called in place of closing it, on Escape and by the button in its head. */
+  readonly onDismiss?: () => void;
   readonly wide?: boolean;
   readonly role?: 'alertdialog';
 }) {
@@ -386,11 +379,26 @@ export function Dialog({
     if (dialog !== null && !dialog.open) dialog.showModal();
     return restoreFocus;
   }, []);
+  const onCancel = (event: Event): void => {
+    if (onDismiss === undefined) return;
+    event.preventDefault();
+    onDismiss();
+  };
+  // Browsers let a page refuse `cancel` only once in a row, but the key each time.
+  const onKeyDown = (event: KeyboardEvent): void => {
+    if (event.key === 'Escape' && !event.isComposing) onCancel(event);
+  };
   return (
-    <dialog ref={element} role={role} class={wide ? 'wide' : ''} aria-labelledby={id} onClose={onClose}>
+    <dialog
+      ref={element}
+      role={role}
+      class={wide ? 'wide' : ''}
+      aria-labelledby={id}
+      {...{ onClose, onCancel, onKeyDown }}
+    >
       <header class="dialog-head">
         <h2 id={id}>{title}</h2>
-        <IconButton icon="close" label={t('Close')} onClick={onClose} />
+        <IconButton icon="close" label={t('Close')} onClick={onDismiss ?? onClose} />
       </header>
       {children}
     </dialog>

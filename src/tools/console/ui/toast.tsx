@@ -15,13 +15,15 @@ interface Notice {
 
 const notices = createStore<readonly Notice[]>([]);
 const SHOWN_MS = 4000;
+/** No id is used twice, since the timer of a closed notice still runs. */
+let lastId = 0;
 
 function close(id: number): void {
   notices.set(notices.get().filter((notice) => notice.id !== id));
 }
 
 export function tell(text: string, bad = false): void {
-  const id = (notices.get().at(-1)?.id ?? 0) + 1;
+  const id = ++lastId;
   notices.set([...notices.get().slice(-3), { id, text, bad }]);
   if (!bad) setTimeout(() => close(id), SHOWN_MS);
 }

@@ -13,25 +13,15 @@ import { count, duration } from '../../lib/format.ts';
 import { kept, useKeeping } from '../../lib/keep.ts';
 import { adoptBridges, bridges as liveBridges, useData, useLoaded } from '../../lib/live.ts';
 import { useStore } from '../../lib/store.ts';
-import { directionOf, shownState } from '../../lib/tracks.ts';
+import { directionOf, pathOf } from '../../lib/tracks.ts';
 import type { Bridge, BridgeActivity, ReqList, Rule } from '../../lib/types.ts';
 import { answerText, t } from '../../lib/words.ts';
+import { BridgeBadge, BridgeFaults } from '../../ui/bridge-state.tsx';
 import { tellChange } from '../../ui/changes.tsx';
 import { type DrawnRule, Flow } from '../../ui/flow.tsx';
 import { ConfirmRemove, type Removing } from '../../ui/form.tsx';
 import { KeepCheck } from '../../ui/keep-check.tsx';
-import {
-  Badge,
-  Button,
-  Choice,
-  Empty,
-  Failed,
-  IconButton,
-  Panel,
-  SelectField,
-  Switch,
-  TextField,
-} from '../../ui/parts.tsx';
+import { Button, Choice, Empty, Failed, IconButton, Panel, SelectField, Switch, TextField } from '../../ui/parts.tsx';
 import { Unsettled } from '../../ui/unsettled.tsx';
 import { BridgeDialog, writtenOf } from './dialog.tsx';
 import { type Direction, RuleTester } from './rule-tester.tsx';
@@ -84,8 +74,8 @@ function BridgeCard({ bridge, live, onEdit, onRemove, onChanged }: CardProps) {
     <Panel
       title={
         <>
-          {bridge.name} <span class="muted">{directionOf(bridge)}</span> <Badge state={shownState(live)} />{' '}
-          <Unsettled path={['bridges', bridge.kind, ...(bridge.type === null ? [] : [bridge.type]), bridge.name]} />
+          {bridge.name} <span class="muted">{directionOf(bridge)}</span> <BridgeBadge bridge={live} />{' '}
+          <Unsettled path={pathOf(bridge)} />
         </>
       }
       tools={
@@ -108,6 +98,7 @@ function BridgeCard({ bridge, live, onEdit, onRemove, onChanged }: CardProps) {
       {live.last_error !== null && !(live.endpoints ?? []).some((end) => end.last_error !== null) && (
         <p class="failed">{answerText(live.last_error)}</p>
       )}
+      <BridgeFaults bridge={live} />
       <Oldest bridge={live} />
       {testing && <ConnectionTest tested={{ type: bridge.type ?? 'mqtt', name: bridge.name, document: null }} />}
       <Flow
@@ -149,14 +140,18 @@ function Unmatched({ bridge: { unmatched = 0, last_unmatched: begins } }: { read
 }
 
 /** The topics that give way to others, or to their own newer messages. */
-function Dropping({ bridge: { dropping = [] } }: { readonly bridge: BridgeActivity }) {
+function Dropping({ bridge: { dropping = [], state } }: { readonly bridge: BridgeActivity }) {
   const line = (conflated: boolean, words: (topics: string) => string) => {
     const topics = dropping.filter(({ reason }) => (reason === 'conflated') === conflated).map(({ topic }) => topic);
     return topics.length > 0 && <p class={conflated ? 'note' : 'small warn-text'}>{words(topics.sort().join(', '))}</p>;
   };
   return (
     <>
-      {line(false, (topics) => t('The receiver is too slow. Dropped in the last minute: {topics}', { topics }))}
+      {line(false, (topics) =>
+        state === 'connected'
+          ? t('The receiver is too slow. Dropped in the last minute: {topics}', { topics })
+          : t('The receiver is away, and there is no more room. Dropped in the last minute: {topics}', { topics }),
+      )}
       {line(true, (topics) => t('Replaced by newer messages in the last minute: {topics}', { topics }))}
     </>
   );

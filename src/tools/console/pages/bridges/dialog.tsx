@@ -55,6 +55,11 @@ function readJson(text: string): { document: Record<string, unknown> } | { probl
   }
 }
 
+/** The last section of the form would open behind the footer. */
+function reveal({ currentTarget: section }: { readonly currentTarget: HTMLDetailsElement }): void {
+  if (section.open) section.scrollIntoView({ block: 'nearest' });
+}
+
 /** A bridge as the gateway has it now: its status, and only the keys that its user has set. */
 export async function writtenOf({ kind, name, type }: Bridge): Promise<BridgeStatusJson> {
   return (await call(`GET /${kind}/bridges/{name}`, { name, type: type ?? undefined, written: true })).data;
@@ -158,7 +163,7 @@ export function BridgeDialog({ keys, bridge, written, ...closing }: DialogProps)
         <RuleEditors key={list.key} block={block} look={list} />
       ))}
       <ConnectionTest key={kind} tested={{ type: kind, name, document }} onProblems={setProblems} />
-      <details open={inMore !== undefined}>
+      <details open={inMore !== undefined} onToggle={reveal}>
         <summary>{t('More keys')}</summary>
         <TextField
           label={t('Other keys as JSON')}

@@ -3,6 +3,7 @@
 import type * as schema from '../../../../gateway/config/schema/nng.ts';
 import type { NngDirection } from '../../../admin/admin.ts';
 import { type Draft, type KeysOf, pick } from '../../lib/block.ts';
+import { node } from '../../lib/node.ts';
 import type { NngBridgeKey, ReqList, Rule } from '../../lib/types.ts';
 import { t } from '../../lib/words.ts';
 import {
@@ -20,14 +21,19 @@ import { type Direction, RuleTester } from './rule-tester.tsx';
 function qosField(type: Direction, bridge: NngDirection): KeyField<'qos'> {
   const field = { key: 'qos', label: 'QoS', words: QOS_WORDS } as const;
   if (type === 'sub') return field;
-  if (bridge !== 'push' && bridge !== 'pair') return { ...field, unset: t('unchanged with a spool, else 0') };
+  if (bridge !== 'push' && bridge !== 'pair')
+    return { ...field, unset: t('unchanged with a spool, else 0'), wide: true };
   const waits = t('publishers wait');
+  const hasStore = node.get()?.has_store === true;
   return {
     ...field,
-    unset: t('default: keep until read'),
+    wide: true,
+    unset: hasStore ? t('default: keep until read') : t('default: keep in memory while there is room'),
     words: { 0: t('0: do not keep'), 1: `1: ${waits}`, 2: `2: ${waits}` },
     hint: [
-      t('By default, the store keeps each message of QoS 1 or 2 until the process has read it.'),
+      hasStore
+        ? t('By default, the store keeps each message of QoS 1 or 2 until the process has read it.')
+        : t('This gateway has no store, so a restart loses the messages that wait.'),
       t('With 1 or 2 and no spool, publishers wait while the process is away or busy.'),
     ].join(' '),
   };
@@ -193,6 +199,7 @@ export function nngLook(type: NngDirection): BridgeLook {
       label: t('Addresses, one per line'),
       placeholder: 'tcp://127.0.0.1:9900\nipc:///tmp/bridge.ipc',
     },
+    { key: 'min_peers', label: t('Peers required'), hint: t('With fewer, the gateway reports a fault.') },
     { key: 'topics', label: t('Topics that requests may use, one filter per line'), placeholder: 'state/#' },
     { key: 'publish', label: t('requests may publish') },
   ];

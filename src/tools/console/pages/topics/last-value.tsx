@@ -99,7 +99,7 @@ export function LastValue({ topic, held }: { readonly topic: string; readonly he
     const value = Number.isFinite(leaf?.value) ? Number(leaf?.value) : null;
     return { time: time / 1000, value, text: leaf === undefined || value === null ? null : leafText(leaf) };
   });
-  const line = { values: points.map(({ value }) => value), texts: points.map(({ text }) => text) };
+  const line = { values: points.map(({ value }) => value ?? undefined), texts: points.map(({ text }) => text) };
   return (
     <>
       <Facts
