@@ -178,6 +178,23 @@ describe.skipIf(missing !== null)(`the state in the console${SKIPPED}`, { timeou
     expect(await received(site)).toEqual(['once']);
   });
 
+  test('the card of a bridge names the crash loop of its workers', async () => {
+    const { site, page, publish } = await visit(
+      'bridges.nng.req.jobs { enable = true, req_url = "ipc://{dir}/jobs", work = [{ local_topic = job }] }',
+      'bridges',
+    );
+    const worker = await dial('rep0', `ipc://${site.folder}/jobs`, { onError: () => {} });
+    onTestFinished(() => worker.close());
+    // A job that throws makes the socket disconnect, and dial again.
+    void worker.serve(() => Promise.reject(new Error('crash')));
+    const isNamed = async (): Promise<boolean> => {
+      await publish('job', 'x');
+      return page.getByText('its workers keep crashing').isVisible();
+    };
+    await expect.poll(isNamed, { timeout: 120_000 }).toBe(true);
+    expect(await page.getByRole('heading', { name: /^jobs/ }).innerText()).toContain('degraded');
+  });
+
   test('a chart gives the age of an old value, runs to now, and leaves a gap for a silence', async () => {
     const file = path.join(tempFolder(), 'archive.db');
     const { db } = openArchive(file, false);
@@ -227,11 +244,13 @@ describe.skipIf(missing !== null)(`the state in the console${SKIPPED}`, { timeou
     await sees(page, 'if passed on by clientid =~ ^dev: c (20 %), d (80 %)');
     await page.getByText('divided by a hash of').last().scrollIntoViewIfNeeded();
     await picture(page, 'state-shares');
-    for (let i = 0; i < 400; i++) {
+    const visitOnce = async (clientId: string): Promise<void> => {
       const device = site.wire(port);
-      await device.connect(`dev-${i}`);
+      await device.connect(clientId);
       device.destroy();
-    }
+    };
+    for (let first = 0; first < 400; first += 40)
+      await Promise.all(Array.from({ length: 40 }, (_, i) => visitOnce(`dev-${first + i}`)));
     const served = (await get('/proxy/upstreams')).map(
       ({ servers }: { servers: { served: number }[] }) => servers[0].served,
     );
