@@ -52,7 +52,8 @@ function drawOutage(seed: number): Scene {
 export function drawFlood(seed: number): Scene {
   const random = new Random(seed);
   const receivers = random.pick<ReceiverKind[]>([['uplink'], ['uplink', 'session']]);
-  const roomBytes = random.pick([1, 2, 4]) * SMALL_ROOM_BYTES;
+  // A session is assured of 16 MB. If that is the whole store, it refuses publishers, as the manual says.
+  const roomBytes = random.pick([receivers.includes('session') ? 2 : 1, 2, 4]) * SMALL_ROOM_BYTES;
   const bytes = random.pick([2000, 20_000, 200_000]);
   const count = Math.floor((random.pick([1.2, 2]) * roomBytes) / bytes);
   const steps: Step[] = receivers.map((receiver) => ({ kind: 'leave', receiver }));
