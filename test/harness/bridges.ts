@@ -57,6 +57,22 @@ export const COMMON = {
   ipcGroup: null,
   tlsServer: null,
   tlsClient: null,
+  proxyUrl: null,
+  origins: [],
+  minPeers: 0,
+} as const;
+
+/** The other keys of a req bridge, at their defaults. */
+export const REQ_DEFAULTS = {
+  window: null,
+  order: 'none',
+  affinity: 'none',
+  resendAfterMs: 0,
+  workTimeoutMs: 60_000,
+  maxAttempts: 3,
+  laterReply: '',
+  failedReply: '',
+  queue: NO_LIMITS,
 } as const;
 
 export function pubBridge(
@@ -73,6 +89,7 @@ export function pubBridge(
     sendBuffer: 4 << 20,
     overflow: 'drop_oldest',
     spool: 0,
+    queue: NO_LIMITS,
     forwards,
     ...more,
   };
@@ -93,7 +110,7 @@ export function pairBridge(
   more: Partial<PairBridgeOptions> = {},
 ): PairBridgeOptions {
   const urls = [`inproc://${name}-pair`];
-  const sending = { sendBuffer: 4 << 20, overflow: 'block', spool: 0, forwards } as const;
+  const sending = { sendBuffer: 4 << 20, overflow: 'block', spool: 0, queue: NO_LIMITS, forwards } as const;
   return { ...COMMON, type: 'pair', name, urls, protocol: 'pair0', ...sending, subscription, ...more };
 }
 

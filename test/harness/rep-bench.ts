@@ -1,7 +1,7 @@
 // The answering half of a rep bridge over a stub broker, without a network: requests are function calls.
 import type { Pace } from '../../src/core/base/flow/pace.ts';
 import { NngAnswer } from '../../src/core/bridge/nng/answer.ts';
-import type { DriverSocket, OnRequest, PipeView } from '../../src/core/sp/sp.ts';
+import type { OnRequest, PipeView, SpSocket } from '../../src/core/sp/sp.ts';
 import { BridgeBench, COMMON } from './bridges.ts';
 import type { StubBroker } from './stub-broker.ts';
 
@@ -23,7 +23,7 @@ export class RepBench {
       { ...COMMON, type: 'rep', name: 'r', urls: [], topics: ['state/#'], publish: true },
       { ...parts, retained: () => broker.retained.values() },
     );
-    const socket: Partial<DriverSocket> = {
+    const socket: Partial<SpSocket> = {
       onRequest: (handler) => {
         this.handler = handler;
       },
@@ -35,7 +35,7 @@ export class RepBench {
       },
     };
     this.half.start(broker.attach({ clientId: 'r', username: null, kind: 'bridge', bridge: 'nng:r', trusted: false }));
-    this.half.attach(socket as DriverSocket);
+    this.half.attach(socket as SpSocket);
   }
 
   request(body: string | Uint8Array, id = ++this.lastId): void {

@@ -7,6 +7,7 @@ import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import type { NngBridgeOptions } from '../../src/core/bridge/bridge.ts';
 import type { LocalClient } from '../../src/core/broker/broker.ts';
+import { COMMON, NO_LIMITS } from '../harness/bridges.ts';
 import { Authority, clientTls, serverTls } from '../harness/certificates.ts';
 import { tempFolder } from '../harness/folders.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
@@ -167,17 +168,10 @@ class Matrix {
 
   private bridge(type: Ours, url: string, mode: Mode, sends: boolean): NngBridgeOptions {
     const common = {
+      ...COMMON,
       name: 'cell',
-      enable: true,
       urls: [url],
       mode,
-      clientId: null,
-      driver: 'native',
-      compat: 'documented',
-      recvMaxSize: 16 << 20,
-      reconnectMaxMs: 200,
-      ipcMode: null,
-      ipcGroup: null,
       tlsServer: mode === 'listen' ? serverTls(this.pair) : null,
       tlsClient: mode === 'dial' ? clientTls(this.authority.ca) : null,
     } as const;
@@ -189,6 +183,7 @@ class Matrix {
         sendBuffer: 4 << 20,
         overflow: type === 'pub' ? 'drop_oldest' : 'block',
         spool: 0,
+        queue: NO_LIMITS,
         forwards: [{ ...rule, localTopic: 'm', remoteTopic: 'm', retain: 'any', from: 'any' }],
       };
     const subscription = [{ ...rule, remoteTopic: 'm', localTopic: 'l', retain: false, match: 'prefix' } as const];

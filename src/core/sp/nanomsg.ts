@@ -16,16 +16,7 @@ import { BasicSocket } from './basic-socket.ts';
 import { hasProtocol, type Library, loadLibrary, protocolNumber } from './libnanomsg.ts';
 import { Prefixes } from './prefixes.ts';
 import { PROTOCOLS } from './protocol.ts';
-import type {
-  DriverSocket,
-  EndpointState,
-  EndpointView,
-  PipeView,
-  Protocol,
-  Receipt,
-  SpDriver,
-  SpOptions,
-} from './sp.ts';
+import type { EndpointState, EndpointView, PipeView, Protocol, Receipt, SpDriver, SpOptions, SpSocket } from './sp.ts';
 
 const SCHEMES: readonly string[] = ['tcp', 'ipc', 'inproc', 'ws'];
 const FIRST_RETRY_MS = 100;
@@ -74,7 +65,7 @@ class NanomsgEndpoint implements EndpointView {
   }
 }
 
-class NanomsgSocket extends BasicSocket implements DriverSocket {
+class NanomsgSocket extends BasicSocket implements SpSocket {
   readonly protocol: Protocol;
   readonly knowsPeers = false;
   private readonly nn: Library;

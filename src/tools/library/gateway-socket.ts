@@ -12,10 +12,9 @@ export interface GatewaySocket extends SpSocket {
   request(
     body: Uint8Array | string,
     timeoutMs: number,
-    asking: Parameters<NonNullable<SpSocket['request']>>[2],
+    asking: Parameters<SpSocket['request']>[2],
     startWithinMs?: number,
   ): (() => void) | null;
-  onRequest: NonNullable<SpSocket['onRequest']>;
 }
 
 export function forPrograms(socket: SpSocket): GatewaySocket {
@@ -34,12 +33,10 @@ export function forPrograms(socket: SpSocket): GatewaySocket {
     unsubscribe: (prefix) => unsubscribe.call(only('unsubscribe', 'sub0'), bytesOf(prefix)),
     request: (body, timeoutMs, asking, startWithinMs) => {
       if (typeof asking?.reply !== 'function') throw new TypeError('request() needs a time limit and { reply, ended }');
-      return (
-        request?.call(only('request', 'req0', 'surveyor0'), bytesOf(body), timeoutMs, asking, startWithinMs) ?? null
-      );
+      return request.call(only('request', 'req0', 'surveyor0'), bytesOf(body), timeoutMs, asking, startWithinMs);
     },
     onRequest: (handler) =>
-      onRequest?.call(only('onRequest', 'rep0', 'respondent0'), (bytes, start, end, answer, from) =>
+      onRequest.call(only('onRequest', 'rep0', 'respondent0'), (bytes, start, end, answer, from) =>
         handler(bytes, start, end, (body) => answer(bytesOf(body)), from),
       ),
   };

@@ -24,7 +24,7 @@ import type { Journal } from '../../../src/core/store/store.ts';
 import { MqttBridges } from '../../../src/features/uplinks/bridges.ts';
 import type { MqttBridgeOptions } from '../../../src/features/uplinks/options.ts';
 import { Webhook, type WebhookSettings } from '../../../src/features/webhook/webhook.ts';
-import { COMMON, forward, NO_LIMITS, pubBridge } from '../../harness/bridges.ts';
+import { COMMON, forward, NO_LIMITS, pubBridge, REQ_DEFAULTS } from '../../harness/bridges.ts';
 import { FakeClock } from '../../harness/clock.ts';
 import { mqttForward, mqttOptions, queuesOver, StoreStub } from '../../harness/mqtt-remote.ts';
 import { CLIENT, StubBroker } from '../../harness/stub-broker.ts';
@@ -354,7 +354,17 @@ export class World {
     }
     const work = [workRule('job/a/#', 'result/a'), ...(secondRule ? [workRule('job/b/#', 'result/b')] : [])];
     const order = ordered ? 'topic' : 'none';
-    return { ...COMMON, ...socket, type: 'req', name: 'up', requests: [], work, order, workTimeoutMs: TIMEOUT_MS };
+    return {
+      ...COMMON,
+      ...REQ_DEFAULTS,
+      ...socket,
+      type: 'req',
+      name: 'up',
+      requests: [],
+      work,
+      order,
+      workTimeoutMs: TIMEOUT_MS,
+    };
   }
 
   private webhook(): WebhookSettings {

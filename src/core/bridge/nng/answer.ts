@@ -24,7 +24,7 @@ import {
 import { failureLabel } from '../../mqtt/outcome.ts';
 import { propertiesMemory } from '../../mqtt/property.ts';
 import { isShared, isTopicFilter, isTopicName, matches } from '../../mqtt/topic.ts';
-import type { DriverSocket, PipeView, RequestSource, SendReply } from '../../sp/sp.ts';
+import type { PipeView, RequestSource, SendReply, SpSocket } from '../../sp/sp.ts';
 import type { RepBridgeOptions, RuleView } from '../bridge.ts';
 import { DROPS, type DropReason, RuleCounters } from '../counters.ts';
 import type { BridgeParts } from './link.ts';
@@ -61,7 +61,7 @@ export class NngAnswer {
   private readonly counters: RuleCounters;
   private readonly throttle = new SocketThrottle();
   private client: LocalClient | null = null;
-  private socket: DriverSocket | null = null;
+  private socket: SpSocket | null = null;
   private roundBytes = 0;
   private listCount = 0;
   /** By backtrace. */
@@ -81,7 +81,7 @@ export class NngAnswer {
     this.parts.times.keep();
   }
 
-  attach(socket: DriverSocket): void {
+  attach(socket: SpSocket): void {
     this.throttle.attach(this.client, socket);
     this.socket = socket;
     socket.onRequest((bytes, start, end, answer, from) => this.request(bytes.subarray(start, end), answer, from));

@@ -14,7 +14,7 @@ import type { Properties } from '../../mqtt/property.ts';
 import { capturesOf, fillTemplate, parseTemplate, wildcardCount } from '../../mqtt/template.ts';
 import { ownTime } from '../../mqtt/time-property.ts';
 import { matches } from '../../mqtt/topic.ts';
-import type { DriverSocket, ReplyHandler, RequestEnd } from '../../sp/sp.ts';
+import type { ReplyHandler, RequestEnd, SpSocket } from '../../sp/sp.ts';
 import type { ReqBridgeOptions, RequestOptions, RuleView } from '../bridge.ts';
 import { BRIDGE_METRICS, DROPS, type DropReason, RuleCounters } from '../counters.ts';
 import { DelimiterCheck } from './delimiter.ts';
@@ -62,7 +62,7 @@ export class NngAsk {
   private options: ReqBridgeOptions;
   private readonly parts: BridgeParts;
   private client: LocalClient | null = null;
-  private socket: DriverSocket | null = null;
+  private socket: SpSocket | null = null;
   private rules: Running[] = [];
   private readonly warn: Log;
   private readonly open: Cell;
@@ -96,7 +96,7 @@ export class NngAsk {
     }
   }
 
-  attach(socket: DriverSocket): void {
+  attach(socket: SpSocket): void {
     this.socket = socket;
   }
 

@@ -12,7 +12,7 @@ import type { Hold, Taker } from '../../mqtt/message.ts';
 import { shownNames } from '../../mqtt/message-json.ts';
 import { type Deferred, failureLabel, type Rejected } from '../../mqtt/outcome.ts';
 import type { Properties } from '../../mqtt/property.ts';
-import type { DriverSocket, PipeView } from '../../sp/sp.ts';
+import type { PipeView, SpSocket } from '../../sp/sp.ts';
 import type { ReceivingBridgeOptions, RuleView, SubscriptionOptions } from '../bridge.ts';
 import { BRIDGE_METRICS, DROPS, type DropReason, RuleCounters } from '../counters.ts';
 import { Incoming, needsWork } from './incoming.ts';
@@ -84,7 +84,7 @@ export class NngIn {
   }
 
   /** The socket is open. */
-  attach(socket: DriverSocket): void {
+  attach(socket: SpSocket): void {
     this.throttle.attach(this.client, socket);
     // Subscribe to everything, so that unmatched frames are counted.
     if (socket.protocol === 'sub0') socket.subscribe(EVERYTHING);

@@ -12,7 +12,7 @@ import { Fifo } from '../../base/collections/fifo.ts';
 import { hasExpired, type Message } from '../../mqtt/message.ts';
 import { matches } from '../../mqtt/topic.ts';
 import type { Entry } from '../../queue/queue.ts';
-import type { DriverSocket, PipeView } from '../../sp/sp.ts';
+import type { PipeView, SpSocket } from '../../sp/sp.ts';
 import { fieldsOf } from '../stamps.ts';
 import type { ForwardRule } from './forward.ts';
 import { type BridgeParts, PROBATION_MS } from './link.ts';
@@ -88,7 +88,7 @@ export class RetainedSender {
    * protocol does not tell when, so it gets a moment for that. A worker that hangs up in that moment takes nothing.
    * @param roomBytes how much may wait for the replay
    */
-  begin(socket: DriverSocket, pipe: PipeView, rules: readonly ForwardRule[], roomBytes: number): void {
+  begin(socket: SpSocket, pipe: PipeView, rules: readonly ForwardRule[], roomBytes: number): void {
     const walks = rules.map((rule) => {
       return { rule, messages: this.retained(rule.options.localTopic)[Symbol.iterator](), done: new Set<string>() };
     });
@@ -117,7 +117,7 @@ export class RetainedSender {
   }
 
   /** Lets all live frames go, and sends no more of the replay. */
-  stop(socket: DriverSocket): void {
+  stop(socket: SpSocket): void {
     for (const peer of this.peers.values()) {
       this.free(socket, peer);
       this.end(peer.pipe);
@@ -125,7 +125,7 @@ export class RetainedSender {
   }
 
   /** Call for each new message, before it is sent or queued. */
-  arrives(socket: DriverSocket, message: Pick<Message, 'topic' | 'retain'>, bytes: number, priority: number): void {
+  arrives(socket: SpSocket, message: Pick<Message, 'topic' | 'retain'>, bytes: number, priority: number): void {
     for (const peer of this.peers.values()) {
       if (peer.live === 'free') continue;
       this.bringForward(peer, message.topic, message.retain);
@@ -154,7 +154,7 @@ export class RetainedSender {
   }
 
   /** Call before a frame goes to the socket. Unless it `isNewer` than its topic's value, the walk sends that later. */
-  leaves(socket: DriverSocket, topic: string, isNewer: boolean, priority: number): void {
+  leaves(socket: SpSocket, topic: string, isNewer: boolean, priority: number): void {
     for (const peer of this.peers.values()) {
       if (peer.live !== 'free') continue;
       if (isNewer) this.bringForward(peer, topic, false);
@@ -166,7 +166,7 @@ export class RetainedSender {
    * Sends up to `most` frames to each peer that has room; returns the most that one of them got.
    * @param idle nothing waits in the bridge's queue
    */
-  send(socket: DriverSocket, most: number, idle: boolean): number {
+  send(socket: SpSocket, most: number, idle: boolean): number {
     let busiest = 0;
     for (const peer of this.peers.values())
       if (!peer.subscribing) busiest = Math.max(busiest, this.serve(socket, peer, Math.floor(most), idle));
@@ -179,7 +179,7 @@ export class RetainedSender {
     return this.parts.retained?.(filter, this.party) ?? [];
   }
 
-  private serve(socket: DriverSocket, peer: Newcomer, most: number, idle: boolean): number {
+  private serve(socket: SpSocket, peer: Newcomer, most: number, idle: boolean): number {
     const { due, walks, pipe } = peer;
     const gate = socket.gateOf(pipe);
     let sent = 0;
@@ -230,7 +230,7 @@ export class RetainedSender {
     }
   }
 
-  private free(socket: DriverSocket, peer: Newcomer): void {
+  private free(socket: SpSocket, peer: Newcomer): void {
     if (peer.live === 'free') return;
     while (this.sendDue(socket, peer, peer.priority));
     peer.live = 'free';
@@ -241,7 +241,7 @@ export class RetainedSender {
    * Returns false if there is no such value, or the peer has no room for it.
    * @param urgency if set, it needs no room, and goes before the next live frame of this priority
    */
-  private sendDue(socket: DriverSocket, { pipe, due }: Newcomer, urgency: number | null): boolean {
+  private sendDue(socket: SpSocket, { pipe, due }: Newcomer, urgency: number | null): boolean {
     const [rule, message] = due.peek() ?? [];
     const gate = socket.gateOf(pipe);
     if (rule === undefined || message === undefined || gate === undefined) return false;

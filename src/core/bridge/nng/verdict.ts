@@ -6,8 +6,8 @@ import { wholeCharacters } from '../../base/text/cut.ts';
 const REASON_BYTES = 200;
 
 export interface VerdictPrefixes {
-  readonly laterReply?: string;
-  readonly failedReply?: string;
+  readonly laterReply: string;
+  readonly failedReply: string;
 }
 
 export interface WorkerVerdict {
@@ -19,7 +19,7 @@ export interface WorkerVerdict {
 export class VerdictReader {
   private readonly prefixes: readonly (readonly [WorkerVerdict['kind'], Buffer])[];
 
-  constructor({ laterReply = '', failedReply = '' }: VerdictPrefixes) {
+  constructor({ laterReply, failedReply }: VerdictPrefixes) {
     const all = [['later', Buffer.from(laterReply)] as const, ['failed', Buffer.from(failedReply)] as const];
     this.prefixes = all.filter(([, prefix]) => prefix.length > 0);
   }

@@ -6,7 +6,7 @@ import { systemClock } from '../../../core/base/clock.ts';
 import { errorText } from '../../../core/base/errors.ts';
 import { Turn } from '../../../core/base/flow/turn.ts';
 import { nativeDriver } from '../../../core/sp/native.ts';
-import type { DriverSocket, SpOptions } from '../../../core/sp/sp.ts';
+import type { SpOptions, SpSocket } from '../../../core/sp/sp.ts';
 import { MemoryNetwork } from '../../../core/transport/memory.ts';
 import { spTransports } from '../../../gateway/transports.ts';
 import type { Io } from '../command.ts';
@@ -31,7 +31,7 @@ const REFUSALS: ReadonlyMap<string, string> = new Map([
 
 /** A socket and its endpoints, reduced to what a script needs: whether peers are connected. */
 export class Station {
-  readonly socket: DriverSocket;
+  readonly socket: SpSocket;
   peers = 0;
   private changed: (() => void)[] = [];
   private readonly io: Io;

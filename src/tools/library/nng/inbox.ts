@@ -1,6 +1,6 @@
 // What has arrived and the program has not taken yet. While it is full, the socket is not read, so senders wait.
 import { Fifo } from '../../../core/base/collections/fifo.ts';
-import type { DriverSocket } from '../../../core/sp/sp.ts';
+import type { SpSocket } from '../../../core/sp/sp.ts';
 import { PendingCalls } from './waits.ts';
 
 /** It is small because the sender takes these frames for delivered. One more read can come on top. */
@@ -12,7 +12,7 @@ const ITEM_BYTES = 100;
 const DONE = { done: true, value: undefined } as const;
 
 export class FrameInbox<T extends { readonly length: number }> {
-  private readonly socket: DriverSocket;
+  private readonly socket: SpSocket;
   private readonly items = new Fifo<T>();
   private readonly takers = new PendingCalls<IteratorResult<T, undefined>>();
   private bytes = 0;
@@ -20,7 +20,7 @@ export class FrameInbox<T extends { readonly length: number }> {
   private state: 'reading' | 'paused' | 'ended' = 'reading';
   private failure: Error | null = null;
 
-  constructor(socket: DriverSocket) {
+  constructor(socket: SpSocket) {
     this.socket = socket;
   }
 

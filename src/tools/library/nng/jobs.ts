@@ -8,7 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { systemClock, type Timer } from '../../../core/base/clock.ts';
 import type { SpPeer } from '../../../core/sp/pattern.ts';
 import { PROTOCOLS } from '../../../core/sp/protocol.ts';
-import type { DriverSocket, PipeView, SendReply } from '../../../core/sp/sp.ts';
+import type { PipeView, SendReply, SpSocket } from '../../../core/sp/sp.ts';
 import { bytesOf, NO_BYTES } from './frames.ts';
 import { FrameInbox } from './inbox.ts';
 import type { FrameOutbox } from './outbox.ts';
@@ -43,14 +43,14 @@ interface WaitingRepeat {
 export class JobRunner {
   readonly inbox: FrameInbox<ReceivedJob>;
   runningCount = 0;
-  private readonly socket: DriverSocket;
+  private readonly socket: SpSocket;
   private readonly outbox: FrameOutbox;
   private readonly report: (error: unknown) => void;
   /** The peers that can be answered. */
   private readonly peers = new Map<PipeView, PeerJobs>();
   private readonly orphans = new Map<ReceivedJob, WaitingRepeat | null>();
 
-  constructor(socket: DriverSocket, outbox: FrameOutbox, report: (error: unknown) => void) {
+  constructor(socket: SpSocket, outbox: FrameOutbox, report: (error: unknown) => void) {
     this.inbox = new FrameInbox(socket);
     this.socket = socket;
     this.outbox = outbox;

@@ -7,7 +7,7 @@ import { Turn } from '../../../core/base/flow/turn.ts';
 import { SYSTEM_TLS } from '../../../core/base/net/system-tls.ts';
 import { nativeDriver } from '../../../core/sp/native.ts';
 import type { SpPeer } from '../../../core/sp/pattern.ts';
-import type { DriverSocket, EndpointView, PipeView, SpEvent, SpOptions } from '../../../core/sp/sp.ts';
+import type { EndpointView, PipeView, SpEvent, SpOptions, SpSocket } from '../../../core/sp/sp.ts';
 import type { Transports } from '../../../core/sp/transports.ts';
 import { spTransports } from '../../../gateway/transports.ts';
 import { processNetwork } from '../inproc.ts';
@@ -33,7 +33,7 @@ export interface PeersUser {
 }
 
 export class SocketPeers {
-  readonly socket: DriverSocket;
+  readonly socket: SpSocket;
   readonly turn = new Turn();
   readonly pool = new BlockPool();
   readonly pipes = new Set<SpPeer>();

@@ -4,7 +4,7 @@ import { setImmediate as nextRound } from 'node:timers/promises';
 import { systemClock, waitWhile } from '../../../core/base/clock.ts';
 import { parseSpUrl } from '../../../core/base/net/sp-url.ts';
 import type { SpPeer } from '../../../core/sp/pattern.ts';
-import type { DriverSocket, ReplyHandler, RequestEnd } from '../../../core/sp/sp.ts';
+import type { ReplyHandler, RequestEnd, SpSocket } from '../../../core/sp/sp.ts';
 import { nngError, printError, printWarning, usageError } from './errors.ts';
 import { bytesOf, NO_BYTES, ownedFrame } from './frames.ts';
 import { FrameInbox } from './inbox.ts';
@@ -62,7 +62,7 @@ interface CallOptions {
 
 export class PromiseSocket {
   url: string;
-  private readonly socket: DriverSocket;
+  private readonly socket: SpSocket;
   private readonly peers: SocketPeers;
   private readonly frames: FrameInbox<Buffer>;
   private readonly jobs: JobRunner;

@@ -4,7 +4,7 @@ import { type BridgeParts, PROBATION_MS, type SpLink } from '../../../../src/cor
 import { FrameSender } from '../../../../src/core/bridge/nng/sender.ts';
 import { Delivery } from '../../../../src/core/queue/delivery.ts';
 import type { Entry, Queue } from '../../../../src/core/queue/queue.ts';
-import type { DriverSocket } from '../../../../src/core/sp/sp.ts';
+import type { SpSocket } from '../../../../src/core/sp/sp.ts';
 import { FakeClock } from '../../../harness/clock.ts';
 
 test('a frame that goes alone is not given to a peer that has only just come', () => {
@@ -34,7 +34,7 @@ test('a frame that goes alone is not given to a peer that has only just come', (
       retained: { active: false, holds: false, send: () => 0 },
     },
   );
-  sender.attach(socket as unknown as DriverSocket);
+  sender.attach(socket as unknown as SpSocket);
   const delivery = new Delivery({} as Entry, null);
   const offer = (): boolean => sender.accepts(delivery.entry, 1) && sender.send(delivery, 1);
   expect([offer(), offered.splice(0)]).toEqual([false, ['stalled']]);

@@ -5,7 +5,7 @@ import { buildFrame } from '../../../../src/core/bridge/nng/outgoing.ts';
 import { deferred } from '../../../../src/core/mqtt/outcome.ts';
 import { newEnvelope } from '../../../../src/core/queue/queue.ts';
 import type { SendReply } from '../../../../src/core/sp/sp.ts';
-import { BridgeBench, COMMON, NO_LIMITS } from '../../../harness/bridges.ts';
+import { BridgeBench, COMMON, NO_LIMITS, REQ_DEFAULTS } from '../../../harness/bridges.ts';
 import { FakeClock } from '../../../harness/clock.ts';
 import { Random } from '../../../harness/random.ts';
 import { CLIENT } from '../../../harness/stub-broker.ts';
@@ -40,6 +40,7 @@ afterEach(async () => {
 async function start(more: Partial<ReqBridgeOptions> = {}): Promise<ReqBridgeOptions> {
   const options: ReqBridgeOptions = {
     ...COMMON,
+    ...REQ_DEFAULTS,
     ...{ type: 'req', name: 'w', urls: ['inproc://w'], sendBuffer: 1 << 20, requests: [], work: [RULE] },
     ...more,
   };
