@@ -11,7 +11,7 @@ const YEAR_FIRST = /^\D*\d{4}[-/.] ?(\d\d?)[-/.] ?\d/;
 const CLEAR_YEAR = /(?<!\d)\d{4}\b|[a-z]-\d\d |^[a-z]+, \d\d? [a-z]/i;
 /** Such as "(China Standard Time)" from JavaScript, and Go's reading of its monotonic clock. */
 const REMARK = /\([^()]*\)| m=[-+][\d.]+$/g;
-const TIME = /(?:(?<=\d)T)?(\d\d?:\d\d?(?::\d\d?(?:\.\d+)?)?(?: ?[ap]m\b)?)/i;
+const TIME = /(?:(?<=\d)T)?(\d\d?:\d\d?(?::\d\d?(?:[.:]\d+)?)?(?: ?[ap]m\b)?)/i;
 /** It follows the time, a space or a zone's name. After anything else, a hyphen belongs to the date. */
 const OFFSET = /(?<=^|\s|UTC|(?<!OC|GUS)T|Z)([-+])(\d\d?)(?::?(\d\d))?\b/gi;
 /** JavaScript knows those of UTC and North America. The others, such as CET and MSK, count only beside an offset. */
@@ -26,7 +26,8 @@ const WINTER_MS = Date.UTC(2027, 0, 15);
 /** Milliseconds since 1970; NaN if the text is no date, or an ambiguous one. Throws for a CST that may be either. */
 export function writtenDateMs(given: string): number {
   if (given.length > MAX_CHARACTERS) return Number.NaN;
-  const text = given.replace(REMARK, '');
+  // Java puts a narrow space before PM.
+  const text = given.replace(REMARK, '').replace(/\s+/g, ' ');
   const time = TIME.exec(text);
   const before = text.slice(0, time?.index);
   const after = time === null ? '' : text.slice(time.index + time[0].length);

@@ -38,6 +38,9 @@ const FORMS: readonly (readonly [number, (parts: Parts) => string])[] = [
   [8, (p) => `${p.iso.replaceAll('-', '/')} ${p.time}`],
   [8, (p) => `${p.d} ${p.month} ${p.year} ${p.time}`],
   [8, (p) => `${p.month} ${p.d}, ${p.year}, ${p.twelve}`],
+  [8, (p) => `${p.month} ${p.d}, ${p.year}, ${p.twelve.replace(' ', '\u202f')}`],
+  [8, (p) => `${p.iso.replaceAll('-', '/')} ${p.twelve.replace(' ', '  ')}`],
+  [8, (p) => `${p.iso} ${p.time}:000`],
 ];
 
 test.each(FORMS.map(([hours, write]) => [write(partsOf(Date.UTC(2028, 0, 4, 10))), hours, write] as const))(

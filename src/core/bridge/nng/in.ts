@@ -110,6 +110,10 @@ export class NngIn {
   stop(): void {
     this.throttle.stop();
     this.retry?.cancel();
+    const { name: bridge, type } = this.options;
+    const messages = this.unpublished.length;
+    // The counters end with the process.
+    if (messages > 0) this.parts.log('warn', 'NNG-DROPPED', { bridge, type, reason: 'stopped', messages });
     for (const { counters, topic } of this.unpublished) this.drop(counters, 'stopped', topic);
     this.unpublished.clear();
     this.client = null;

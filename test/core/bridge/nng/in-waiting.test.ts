@@ -71,6 +71,7 @@ test('a frame that still waits at a stop is reported as dropped', async () => {
   expect(bench.metrics.drops.latest()).toMatchObject([
     { reason: 'stopped', topic: 'a', source: 'nng:s', receiver: '' },
   ]);
+  expect(bench.lines.filter(({ id }) => id === 'NNG-DROPPED').at(-1)?.fields).toMatchObject({ messages: 1 });
 });
 
 test('a rule passes as many frames in each second as its rate allows', async () => {
