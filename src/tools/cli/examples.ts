@@ -130,6 +130,8 @@ export const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   'ctl queue retry': ['tidegate ctl queue retry mqtt:cloud'],
   'ctl queue move': ['tidegate ctl queue move mqtt:cloud mqtt:central'],
   'ctl queue delete': ['tidegate ctl queue delete mqtt:cloud'],
+  'ctl webhook': ['tidegate ctl webhook test phone'],
+  'ctl webhook test': ['tidegate ctl webhook test phone', 'tidegate ctl webhook test phone --payload Hello'],
   'ctl cluster': ['tidegate ctl cluster'],
   'ctl cluster hand-over': ['tidegate ctl cluster hand-over', 'tidegate ctl cluster hand-over --to box-b'],
   'ctl store': ['tidegate ctl store'],

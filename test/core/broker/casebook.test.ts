@@ -256,7 +256,7 @@ describe('packets and topics', () => {
     'A > 62 02 00 07',
     'A < 70 02 00 07',
   ]);
-  row('a tab in a topic is accepted, U+0000 closes [MQTT-1.5.3-2]', [
+  row('a tab in a topic is accepted and reaches a wildcard as _, U+0000 closes [MQTT-1.5.3-2]', [
     ...W4,
     `W > ${subscribe4('#')}`,
     'W < 90 03 00 01 00',
@@ -264,7 +264,7 @@ describe('packets and topics', () => {
     OK4,
     'A > 32 08 00 03 6a 09 6b 00 01 78',
     'A < 40 02 00 01',
-    'W < 30 06 00 03 6a 09 6b 78',
+    'W < 30 06 00 03 6a 5f 6b 78',
     'A > 30 06 00 03 61 00 62 78',
     'A closed',
     'W quiet',

@@ -131,14 +131,15 @@ test('of all keys of blocks that listen or admit, and of future ones, only these
   ).toMatchInlineSnapshot(`
     "access_log affinity auth.http_auth.connect_timeout auth.http_auth.pool_size auth.http_auth.timeout
     auth.jwt.jwks_timeout auth.ldap.pool_size auth.ldap.timeout auto_clientid_prefix
-    certfile certificates connect_timeout delay_acks driver forwards half_close http_server.last_values
-    http_server.limit_conn http_server.max_body http_server.tls.certfile http_server.tls.key_password
-    http_server.tls.keyfile http_server.tls.max_record_size http_server.tls.ocsp_file
-    idle_timeout key_password keyfile limit_conn max_attempts max_connections max_qos
-    max_record_size min_peers next_upstream ocsp_file order overflow preread_max_bytes
-    preread_timeout psk_hint queue reconnect_max recv_max_size reject replay_rate requests
-    resend_after send_buffer spool subscription tls.cert tls.certfile tls.certificates
-    tls.key tls.key_password tls.keyfile tls.max_record_size tls.ocsp_file topic_routing
-    trusted_network udp_timeout websocket.max_message_size window work work_timeout"
+    certfile certificates connect_timeout delay_acks driver failed_reply forwards half_close
+    http_server.last_values http_server.limit_conn http_server.max_body http_server.tls.certfile
+    http_server.tls.key_password http_server.tls.keyfile http_server.tls.max_record_size
+    http_server.tls.ocsp_file idle_timeout key_password keyfile later_reply limit_conn
+    max_attempts max_connections max_qos max_record_size min_peers next_upstream ocsp_file
+    order overflow preread_max_bytes preread_timeout psk_hint queue reconnect_max recv_max_size
+    reject replay_rate requests resend_after send_buffer spool subscription tls.cert
+    tls.certfile tls.certificates tls.key tls.key_password tls.keyfile tls.max_record_size
+    tls.ocsp_file topic_routing trusted_network udp_timeout websocket.max_message_size
+    window work work_timeout"
   `);
 });

@@ -29,6 +29,8 @@ function arrived(version: Version, qos: Qos, payload = Buffer.from('x'), count =
   const [frame, scan, publication] = [newFrame(), newScan(), new Publication(ORIGIN)];
   readFrame(chunk, START, chunk.length, frame, chunk.length);
   decodePublish(chunk, frame, version, scan, publication);
+  // As the router does for an ordinary topic.
+  publication.hasHarmlessTopic = true;
   return Object.assign(publication, { wireVersion: version, packetStart: START, packetIdAt: scan.packetIdAt });
 }
 
