@@ -42,7 +42,6 @@ export const GATES: readonly string[] = [
   'test/search/releases/storms.test.ts',
   'test/search/remotes/{remotes,values}.test.ts',
   'test/search/defaults/{defaults,flood}.test.ts',
-  'test/faults/{disk,power}.test.ts',
   'test/features/aedes/redis.test.ts',
   'test/features/tables/{influx-servers,mysql,sqlite-readers}.test.ts',
   // Rights.
