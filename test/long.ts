@@ -42,7 +42,6 @@ export const GATES: readonly string[] = [
   'test/search/releases/storms.test.ts',
   'test/search/remotes/{remotes,values}.test.ts',
   'test/search/defaults/{defaults,flood}.test.ts',
-  'test/features/aedes/redis.test.ts',
   'test/features/tables/{influx-servers,mysql,sqlite-readers}.test.ts',
   // Rights.
   'test/gateway/identity.test.ts',
@@ -69,7 +68,7 @@ export const LONG: readonly string[] = [
   'test/gateway/{changes/model,config/schema/editors,config/too-many,dry-runs/drawn,stalls/stalls}.test.ts',
   'test/tools/{cli/doctor/uplinks,cli/init,cli/store/mosquitto-bridges,library/nng/samples}.test.ts',
   'test/e2e/samples.test.ts',
-  'test/features/sites/exact.test.ts',
+  'test/features/{aedes/redis,sites/exact}.test.ts',
   'test/gateway/stalls/table.test.ts',
   'test/search/limits/{ledger,turns}.test.ts',
   'test/tools/{cli/service,library/nng/close}.test.ts',
