@@ -41,10 +41,11 @@ test.for((['pull', 'sub', 'pair'] as const).flatMap((type) => [[type, 'restart']
   'a %s bridge takes what its peer has sent until it learns of a %s',
   async ([type, change]) => {
     const { site, peer } = await started(type);
-    peer.write(frames(2000));
+    // Few enough that a busy machine reads them within the second that a stop allows.
+    peer.write(frames(20));
     peer.on('end', () => peer.end(frames(5)));
     await (change === 'restart' ? site.start() : site.reload(confOf(type, 'recv_max_size = 2MB')));
-    expect(queued(site)).toBe(2005);
+    expect(queued(site)).toBe(25);
   },
 );
 

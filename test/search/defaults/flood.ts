@@ -1,7 +1,7 @@
 // A camera floods a gateway whose uplink is away, while four neighbours each send 20 small messages a second: readings
 // for a table, alarms for a session, jobs through a second `sub` bridge, and commands for a `push`.
 import { setTimeout as sleep } from 'node:timers/promises';
-import { dial } from '../../../src/tools/library/nng/nng.ts';
+import { dial, type NngSocket } from '../../../src/tools/library/nng/nng.ts';
 import { TestClient } from '../../harness/client.ts';
 import { KillGateway, type Program, type Surroundings } from '../../harness/kill-gateway.ts';
 import { poll } from '../../harness/wait.ts';
@@ -59,11 +59,14 @@ export async function flood(program: Program, scene: Flood, patienceMs = PATIENC
     bridges.mqtt.up.backoff_max = 1s`;
   const gateway = new KillGateway(program, conf, scene.surroundings);
   const complaints: string[] = [];
+  let calm: NngSocket<'pub0'> | undefined;
   try {
     await uplink.leave();
     await gateway.start();
     for (const end of ends) await end.arrive(gateway);
     if (scene.hasSession === true) await absent.arrive(gateway).then(absent.leave);
+    calm = await dial('pub0', `ipc://${gateway.folder}/calm`);
+    await calm.connected();
     const readings = Array.from({ length: scene.readings ?? 0 }, (_, i) => `reading-${i}`);
     await publishAll(gateway.port, 'in/readings', readings);
     const ids = Array.from({ length: frames }, (_, i) => `frame-${i}`);
@@ -77,7 +80,7 @@ export async function flood(program: Program, scene: Flood, patienceMs = PATIENC
       else for (const id of ids) await send([id]).then(() => sleep(pauseMs));
     };
     const sent = sendAll().catch((error) => void complaints.push(String(error)));
-    const { refused, ...times } = await neighboursUntil(sent, gateway, owed);
+    const { refused, ...times } = await neighboursUntil(sent, gateway.port, calm, owed);
     if (refused > 0) complaints.push(`${refused} messages of the neighbours were refused`);
     await uplink.arrive(gateway);
     const progress = (): number => owed.size - kept.size;
@@ -91,6 +94,7 @@ export async function flood(program: Program, scene: Flood, patienceMs = PATIENC
     if (newer.length > 0) complaints.push(`the uplink lost ${newer.length} newer frames, the first ${newer[0]}`);
     return { complaints, keptFrames: ids.filter((id) => kept.has(id)).length, ...times };
   } finally {
+    await calm?.close({ timeoutMs: 0 });
     await gateway.remove();
     for (const end of [uplink, ...ends]) await end.leave().then(end.close);
     await camera.close?.();
@@ -100,7 +104,8 @@ export async function flood(program: Program, scene: Flood, patienceMs = PATIENC
 /** Sends until `done`, and adds each message that is not refused to `owed`. */
 async function neighboursUntil(
   done: Promise<void>,
-  { port, folder }: KillGateway,
+  port: number,
+  calm: NngSocket<'pub0'>,
   owed: Set<string>,
 ): Promise<Pick<FloodOutcome, 'waitedMs' | 'pausedMs'> & { refused: number }> {
   let isOver = false;
@@ -128,8 +133,6 @@ async function neighboursUntil(
       owed.delete(`${kind}-${serial}`);
       refused++;
     });
-  const calm = await dial('pub0', `ipc://${folder}/calm`);
-  await calm.connected();
   const [pausedMs, ...waits] = await Promise.all([
     asClient('pings', (client) => client.ping()),
     ...(['table', 'session', 'push'] as const).map(device),
@@ -138,6 +141,5 @@ async function neighboursUntil(
       await calm.send(`worker/x#worker-${serial}`);
     }),
   ]);
-  await calm.close();
   return { refused, pausedMs, waitedMs: Math.max(...waits) };
 }
