@@ -175,7 +175,7 @@ describe('in a store that is smaller than the limit of a session,', () => {
 });
 
 describe('a session that is past its share of the store, because an uplink has queued beside it,', () => {
-  /** The session gets 26 pictures, and then the uplink gets as many that the session has not subscribed to. */
+  /** The session gets 34 pictures, and then the uplink gets 18 more that the session has not subscribed to. */
   async function beside(mqtt: string, client: 'is absent' | 'acknowledges nothing' | 'reads nothing') {
     const made = await started(`${storeOf('8MB')}, mqtt { ${mqtt} }
       bridges.mqtt.up { server = "mqtt-tcp://127.0.0.1:${await freePort()}", forwards = [{ local_topic = "#", qos = 1 }] }`);
@@ -189,14 +189,14 @@ describe('a session that is past its share of the store, because an uplink has q
         if (!(await device.publish(topic, PICTURE).finally(made.flush)).includes('151')) accepted++;
       return accepted;
     };
-    expect([await send('seen', 26), await send('other', 26)]).toEqual([26, 26]);
+    expect([await send('seen', 34), await send('other', 18)]).toEqual([34, 18]);
     return { ...made, send, queued: () => site.gateway.broker.client('dashboard')?.queued };
   }
 
   test.for([
-    ['max_mqueue_len = 26', 'is absent'],
-    ['max_mqueue_bytes = 4000000', 'is absent'],
-    ['max_mqueue_len = 25, max_inflight_window = 1', 'acknowledges nothing'],
+    ['max_mqueue_len = 34', 'is absent'],
+    ['max_mqueue_bytes = 5200000', 'is absent'],
+    ['max_mqueue_len = 33, max_inflight_window = 1', 'acknowledges nothing'],
   ] as const)('refuses nobody at its own limit of { %s }, if its client %s', async ([mqtt, client]) => {
     const { rig, send, queued } = await beside(mqtt, client);
     const before = queued();
@@ -205,11 +205,11 @@ describe('a session that is past its share of the store, because an uplink has q
   });
 
   test.for([
-    ['max_mqueue_len = 27', 'is absent'],
-    ['max_mqueue_len = 26, queue.overflow = block', 'is absent'],
+    ['max_mqueue_len = 35', 'is absent'],
+    ['max_mqueue_len = 34, queue.overflow = block', 'is absent'],
     ['max_inflight_window = 1', 'acknowledges nothing'],
     // It is at its limit, but makes room by writing ahead.
-    ['max_mqueue_len = 24, max_client_write_buffer = 100KB, send_timeout = 1h', 'reads nothing'],
+    ['max_mqueue_len = 32, max_client_write_buffer = 100KB, send_timeout = 1h', 'reads nothing'],
   ] as const)('loses nothing, and is named, with { %s }, if its client %s', async ([mqtt, client]) => {
     const { rig, send } = await beside(mqtt, client);
     const uplink = rig.site.gateway.broker.queues.find('mqtt:up');
