@@ -38,7 +38,7 @@ export const CHAPTERS: readonly Chapter[] = [
       ...within('reference', 'config cli rest metrics errors sys message-json batch-format'),
       ...within('reference', 'nng-bridges mqtt-bridges outbound tables webhook-details worker-details job-details'),
       ...within('reference', 'exceptions queue-details backlogs store-details limits'),
-      ...within('reference', 'logins rights change-details service-details backup-details diagnostics'),
+      ...within('reference', 'logins rights change-details service-details site-details backup-details diagnostics'),
       ...within('reference', 'platforms from-mosquitto from-nanomq from-nginx interop'),
       'benchmarks',
     ],

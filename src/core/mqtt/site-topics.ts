@@ -1,5 +1,5 @@
 // The topics of a site at the central broker: <prefix>/<name>/<leaf>. Shared by the configuration, the site, the
-// gateway that collects reports, and the commands. Source: docs/features/sites.md.
+// gateway that collects reports, and the commands. Source: docs/reference/site-details.md.
 import { isTopicName } from './topic.ts';
 
 export const SITE_PREFIX = 'tidegate/sites';
