@@ -4,7 +4,6 @@
 import { accessSync, constants } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { type Command, Option } from 'commander';
-import { PHRASES } from '../../core/base/text/phrases.ts';
 import { checkRules } from '../../features/rules/part/part.ts';
 import type { StartProblem } from '../../gateway/changes/preflight.ts';
 import type { Loaded } from '../../gateway/config/config.ts';
@@ -44,8 +43,8 @@ const INVALID = 78;
 /** The keys whose files stop a start if the service cannot use them. Other parts only fail themselves. */
 const NEEDED_TO_START = /^(?:configuration|auth|listeners|http_server|proxy|persistence|log|plugins)\b/;
 const ONLY_VIEWERS =
-  'there is none, so other accounts of this machine are viewers, and need a login to publish or watch messages; ' +
-  `${PHRASES.firstUser}; from then on, scrapers of /metrics on this port need a login too`;
+  'there is none, so other accounts of this machine are viewers; add one as root or as the account of the gateway: ' +
+  'tidegate ctl user set admin --role admin --keep; /metrics then needs a login too';
 
 export function thisProcess(): CheckPlace {
   const cwd = process.cwd();

@@ -89,7 +89,7 @@ test('a denied permission does not hide a mistake from check', async () => {
 });
 
 test('check says what other accounts may do at a console without users', async () => {
-  const note = /other accounts .* viewers, and need a login to publish or watch messages.*scrapers/;
+  const note = /other accounts .* viewers; .*tidegate ctl user set admin --role admin --keep; \/metrics then needs/;
   expect(await run('check', 'http_server {}')).toMatchObject({ code: 0, text: expect.stringMatching(note) });
   for (const conf of ['', 'http_server.auth_type = no_auth', 'http_server { username = a, password = long-enough }'])
     expect((await run('check', conf)).text).not.toMatch(note);
