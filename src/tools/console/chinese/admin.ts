@@ -89,8 +89,6 @@ export const ADMIN_WORDS: Readonly<Record<string, string>> = {
   'Remove {n}?': '删除 {n}？',
   'When no role matches': '没有角色决定时',
   'MQTT users are switched off': 'MQTT 用户管理未启用',
-  'With auth.dynamic_security, users, groups and roles are managed here. Password files stay valid.':
-    '启用 auth.dynamic_security 后，可在此管理用户、组和角色。密码文件仍然有效。',
   'Clients without a login are then refused, unless auth.allow_anonymous is set.':
     '此后，未登录的客户端会被拒绝，除非设置了 auth.allow_anonymous。',
   'Switch on MQTT users': '启用 MQTT 用户',

@@ -29,6 +29,8 @@ export const BRIDGE_WORDS: Readonly<Record<string, string>> = {
   'Unmatched by any rule: {n}.': '未匹配任何规则：{n} 条。',
   'Compare the prefix and the delimiter with the last such frame:': '请对照最近一个未匹配的帧，检查前缀和分隔符：',
   'The receiver is too slow. Dropped in the last minute: {topics}': '接收方太慢。最近一分钟被丢弃的主题：{topics}',
+  'The receiver is away, and there is no more room. Dropped in the last minute: {topics}':
+    '接收方离线，且已没有空间。最近一分钟被丢弃的主题：{topics}',
   'Replaced by newer messages in the last minute: {topics}': '最近一分钟被更新的消息取代的主题：{topics}',
   '{n} waiting': '{n} 等待中',
   'Remote broker': '远端 Broker',
@@ -102,6 +104,11 @@ export const BRIDGE_WORDS: Readonly<Record<string, string>> = {
     '如果告警已触发，规则会发送解除消息，即使条件可能仍然成立。',
   'publishers wait': '发布者等待',
   'default: keep until read': '默认：保留到被读取',
+  'default: keep in memory while there is room': '默认：有空间时保留在内存中',
+  'This gateway has no store, so a restart loses the messages that wait.':
+    '此网关没有存储，因此重启会丢失等待中的消息。',
+  'Peers required': '所需对端数',
+  'With fewer, the gateway reports a fault.': '少于此数时，网关报告故障。',
   '0: do not keep': '0：不保留',
   'By default, the store keeps each message of QoS 1 or 2 until the process has read it.':
     '默认情况下，存储会保留每条 QoS 1 或 2 的消息，直到进程读取它。',
@@ -174,7 +181,6 @@ export const BRIDGE_WORDS: Readonly<Record<string, string>> = {
   'This name is taken.': '该名称已被使用。',
   'Rule {n} added.': '已添加规则 {n}。',
   'Rule {n} changed.': '已修改规则 {n}。',
-  'Rule {n} removed.': '已删除规则 {n}。',
   'Rule {n} is on.': '规则 {n} 已启用。',
   'Rule {n} is off.': '规则 {n} 已停用。',
   'Rule {n} on': '启用规则 {n}',

@@ -25,6 +25,7 @@ export const ERRORS: Readonly<Partial<Record<ErrorId, string>>> = {
   ambiguous: '有多个同名桥接',
   bridge: '没有这个桥接',
   rule: '没有这个规则',
+  webhook: '没有这个 Webhook',
   watched: '该规则没有监视这个主题',
   token: '令牌无效或已过期',
   tooLarge: '请求体超过 http_server.max_body',

@@ -70,4 +70,5 @@ export const PAST_WORDS: Readonly<Record<string, string>> = {
   'Expires after (seconds)': '过期时间（秒）',
   'User properties': '用户属性',
   'The payload is UTF-8 text': '消息内容为 UTF-8 文本',
+  'about {time} ago': '约 {time} 前',
 };

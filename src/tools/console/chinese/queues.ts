@@ -43,6 +43,11 @@ export const QUEUE_WORDS: Readonly<Record<string, string>> = {
   'Its receiver is not configured. The messages are kept until you hand them over or delete them.':
     '配置中没有它的接收方。消息会一直保留，直到被移交或删除。',
   'dead letters': '死信',
+  'backlog full': '积压已满',
+  '{size} in the backlog': '积压可用 {size}',
+  '{size} for other messages': '其他消息可用 {size}',
+  'no: {n} only in memory': '否：{n} 条仅在内存中',
+  'in part: {n} of {total} only in memory': '部分：{total} 条中有 {n} 条仅在内存中',
   'A retry helps only a row that the database has refused. Export or purge what a rule could not read.':
     '重试只对被数据库拒绝的行有效。规则无法读取的消息请导出或清除。',
   'has {n}.': '有 {n} 条。',

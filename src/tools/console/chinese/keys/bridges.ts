@@ -117,6 +117,10 @@ export const BRIDGE_KEYS: Readonly<Record<string, string>> = {
     'topic：只要工作进程不变，每个主题始终由同一个工作进程处理。隐含 order = topic。',
   'Time that a peer may take for one message before it is given to another. 0 = no limit.':
     '对端处理一条消息允许的时间，超过后转给其他对端。0 = 不限。',
+  'A reply that begins with this is no result: the message is offered again after a pause. Empty = none.':
+    '以此开头的应答不是结果：消息在暂停之后再次发出。空 = 不使用。',
+  'A reply that begins with this is no result, and its rest is the reason: the message becomes a dead letter. If all messages fail, the queue pauses. Empty = none.':
+    '以此开头的应答不是结果，其余部分是原因：消息成为死信。如果所有消息都失败，队列会暂停。空 = 不使用。',
   'Crashes or timeouts of peers over one message until it becomes a dead letter. 0 = no limit.':
     '一条消息导致对端多少次崩溃或超时后成为死信。0 = 不限。',
   'Whether requests may publish.': '请求是否可以发布。',
@@ -249,7 +253,8 @@ export const BRIDGE_KEYS: Readonly<Record<string, string>> = {
     'to 的 {json:} 字段缺失时使用的主题。空 = 丢弃该消息并计数。',
   'Name of a sending NNG bridge. The result is sent there, in the frame format of its first rule, and not published.':
     '发送用 NNG 桥接的名称。结果按其第一条规则的帧格式发送到那里，不发布。',
-  'Also send the result to the webhook, as on_message_publish.': '也将结果作为 on_message_publish 发送到 Webhook。',
+  'Name of one of webhooks, which also gets the result, as it is. true = the block webhook gets it, as on_message_publish.':
+    'webhooks 中某个 Webhook 的名称，结果也会原样发给它。true = 结果作为 on_message_publish 发给 webhook 配置块。',
   'Send one summary of each topic or item for every window of this length, and no single messages. It must divide a day. 1d is the local day. A list of local times, such as ["06:00", "14:00", "22:00"], gives shifts that begin at those times. 0 = off.':
     '每个此长度的窗口为每个主题或条目发送一条汇总，不再发送单条消息。长度必须能整除一天。1d 为本地日。本地时间的列表（如 ["06:00", "14:00", "22:00"]）表示从这些时间开始的班次。0 = 关闭。',
   'Forward nothing, but report when where has been true for a topic for this time, and when that ends. 0 = off.':

@@ -158,6 +158,12 @@ export const PROXY_KEYS: Readonly<Record<string, string>> = {
   'Authentication. basic: the credentials of http_server.': '认证。basic：http_server 的凭据。',
   'Whether events are sent.': '是否发送事件。',
   'URL that receives the events as POST requests.': '以 POST 请求接收事件的 URL。',
+  'Whether messages are sent. If not, new ones are dropped.': '是否发送消息。不发送时，新消息会被丢弃。',
+  'URL that receives each result as a POST request. Its path and its query are never shown.':
+    '以 POST 请求接收每个结果的 URL。其路径和查询参数从不显示。',
+  'Headers to send. Without content-type, the type is JSON or plain text, as the result is.':
+    '要发送的请求头。没有 content-type 时，类型视结果而定，为 JSON 或纯文本。',
+  'Time allowed for an answer. After it the message is sent again.': '等待应答的时间。超时后重新发送该消息。',
   'Encoding of payloads.': '消息内容的编码。',
   'Maximum number of events in one request. 1 = one event per request, as NanoMQ sends them; more = always a JSON array of events.':
     '一个请求中的最大事件数。1 = 每个请求一个事件，与 NanoMQ 相同；更多 = 始终为事件的 JSON 数组。',
