@@ -4,6 +4,7 @@ import { createGateway } from '../../../src/tools/library/library.ts';
 import { tempFolder } from '../../harness/folders.ts';
 import { gatewayProgram } from '../../harness/kill-gateway.ts';
 import { canMount, TestDisk } from '../../harness/mounts.ts';
+import { noPostgres, TestPostgres } from '../../harness/postgres.ts';
 import { rounds } from '../../harness/rounds.ts';
 import { flood } from './flood.ts';
 import { FLOODERS } from './scene.ts';
@@ -43,7 +44,21 @@ test('of pictures that come one at a time, beside an absent session', async () =
 test.skipIf(!canMount())('if the disk is the limit (needs root)', async () => {
   const disk = new TestDisk(12);
   onTestFinished(() => disk.remove());
-  expect((await flood(program, { source: 'pair', frames: 150, folder: disk.folder })).complaints).toEqual([]);
+  const store = `path = "${disk.folder}/t.db"`;
+  expect((await flood(program, { source: 'pair', frames: 150, store })).complaints).toEqual([]);
+});
+
+test.for(['interval', 'off'])('with sync = %s', async (sync) => {
+  const store = `path = "{dir}/t.db", sync = ${sync}`;
+  const { complaints, keptFrames } = await flood(program, { ...SMALL, source: 'sub', store });
+  expect([complaints, keptFrames >= 65]).toEqual([[], true]);
+});
+
+test.skipIf(noPostgres() !== null)('with the store in PostgreSQL (needs postgresql)', async () => {
+  const server = await TestPostgres.start();
+  onTestFinished(() => server.stop());
+  const { complaints, keptFrames } = await flood(program, { ...SMALL, source: 'sub', store: `url = "${server.url}"` });
+  expect([complaints, keptFrames >= 65]).toEqual([[], true]);
 });
 
 test('from a sub bridge, in a larger store', async () => {

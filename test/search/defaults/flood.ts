@@ -16,8 +16,8 @@ export interface Flood {
   readonly bytes?: number;
   /** Without it, the store has its default size. */
   readonly storeBytes?: number;
-  /** The store's folder, if it is on a disk of its own. */
-  readonly folder?: string;
+  /** The keys that say where the store is, and how it commits. */
+  readonly store?: string;
   /** Whether an absent session takes the frames too. */
   readonly hasSession?: boolean;
   /** This many small readings wait for the uplink before the flood. */
@@ -45,7 +45,7 @@ const CALM = `bridges.nng.sub.calm { enable = true, sub_url = "ipc://{dir}/calm"
 
 /** @param patienceMs how long a receiver may get nothing before its messages count as lost */
 export async function flood(program: Program, scene: Flood, patienceMs = PATIENCE_MS): Promise<FloodOutcome> {
-  const { source, frames, bytes = 200_000, storeBytes, folder = '{dir}', pauseMs } = scene;
+  const { source, frames, bytes = 200_000, storeBytes, store = 'path = "{dir}/t.db"', pauseMs } = scene;
   const kept = new Set<string>();
   const uplink = await FAR_ENDS.uplink((payload) => kept.add(idOf(payload)));
   const absent = await FAR_ENDS.session(() => {});
@@ -53,7 +53,7 @@ export async function flood(program: Program, scene: Flood, patienceMs = PATIENC
   const owed = new Set<string>();
   const ends: FarEnd[] = [];
   for (const kind of NEIGHBOURS) ends.push(await FAR_ENDS[kind]((payload) => void owed.delete(payload), kind));
-  const conf = `listeners.tcp.bind = "127.0.0.1:0", persistence.path = "${folder}/t.db"
+  const conf = `listeners.tcp.bind = "127.0.0.1:0", persistence { ${store} }
     ${storeBytes === undefined ? '' : `persistence.max_size = ${storeBytes}`}
     ${[CALM, ...[uplink, camera, ...ends].map((one) => one.conf)].join('\n')}
     bridges.mqtt.up.backoff_max = 1s`;

@@ -29,6 +29,8 @@ export interface Outcome {
   readonly sent: number;
   /** Messages that a receiver has missed while room was short. */
   readonly excused: number;
+  /** What each receiver has missed, excused or not, to compare two builds. */
+  readonly missed: Partial<Record<ReceiverKind, number>>;
   /** What the gateway has counted as dropped for want of room. */
   readonly counted: number;
   readonly complaints: string[];
@@ -241,6 +243,7 @@ export async function play(program: Program, scene: Scene, patienceMs = PATIENCE
   const accounts = [...stage.parties.values()].map(({ account }) => account);
   const complaints = [...failures, ...accounts.flatMap((account) => account.complaints(stage.refusals))];
   const excused = accounts.reduce((sum, account) => sum + (account.isSettled ? account.missingCount : 0), 0);
+  const missed = Object.fromEntries([...stage.parties].map(([kind, { account }]) => [kind, account.missingCount]));
   await stage.clear();
-  return { sent: stage.sent, excused, counted: stage.counted, complaints };
+  return { sent: stage.sent, excused, missed, counted: stage.counted, complaints };
 }

@@ -23,11 +23,19 @@ function piecesOf<T>(list: readonly T[], length: number): T[][] {
   return Array.from({ length: Math.ceil(list.length / length) }, (_, i) => list.slice(i * length, (i + 1) * length));
 }
 
-/** Throws if a message is refused. */
-export async function publishAll(port: number, topic: string, payloads: readonly string[]): Promise<void> {
+/**
+ * Throws if a message is refused.
+ * @param window the most that the device leaves unacknowledged
+ */
+export async function publishAll(
+  port: number,
+  topic: string,
+  payloads: readonly string[],
+  window = WINDOW,
+): Promise<void> {
   const device = new TestClient(port);
   await device.connect(`device of ${topic}`);
-  for (const piece of piecesOf(payloads, WINDOW)) {
+  for (const piece of piecesOf(payloads, window)) {
     const packet = { cmd: 'publish', topic, qos: 1, retain: false, dup: false } as const;
     device.send(...piece.map((payload) => ({ ...packet, payload, messageId: device.newId() })));
     for (const _ of piece) {

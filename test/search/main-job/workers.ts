@@ -12,11 +12,12 @@ import { type Pace, Puller } from './puller.ts';
 const STEPS = 5;
 const PACES: readonly Pace[] = ['quick', 'slow', 'hung', 'hung'];
 const EVENTS = ['none', 'worker is killed', 'worker is killed', 'stop', 'kill'] as const;
-/** Counts and sizes. The last two overflow a socket's buffer. */
+/** Counts, sizes and windows. The first device awaits each PUBACK, and the last two overflow a socket's buffer. */
 const BURSTS = [
-  [5, 200],
-  [3000, 200],
-  [40, 65_536],
+  [60, 200, 1],
+  [5, 200, 1000],
+  [3000, 200, 1000],
+  [40, 65_536, 1000],
 ] as const;
 
 export interface WorkerStory {
@@ -43,11 +44,12 @@ export async function playWorkers(program: Program, seed: number): Promise<Worke
   const oldestUnread: number[] = [];
   let [sent, mayRepeat] = [0, false];
 
-  const publish = (count: number, bytes: number): Promise<void> =>
+  const publish = (count: number, bytes: number, window?: number): Promise<void> =>
     publishAll(
       gateway.port,
       'in/a',
       Array.from({ length: count }, () => `${sent++}`.padEnd(bytes)),
+      window,
     );
   const kill = (worker: Puller): void => {
     oldestUnread.push(missing()[0]);
@@ -68,9 +70,9 @@ export async function playWorkers(program: Program, seed: number): Promise<Worke
     await pause(600);
     for (let step = 0; step < STEPS; step++) {
       for (const worker of workers) worker.pace = random.pick(PACES);
-      const [[count, bytes], event, victim] = [random.pick(BURSTS), random.pick(EVENTS), random.pick(workers)];
-      told.push(`${workers.map(({ pace }) => pace)}: ${count} of ${bytes} bytes, then ${event}`);
-      await publish(count, bytes);
+      const [[count, bytes, window], event, victim] = [random.pick(BURSTS), random.pick(EVENTS), random.pick(workers)];
+      told.push(`${workers.map(({ pace }) => pace)}: ${count} of ${bytes} bytes, ${window} at a time, then ${event}`);
+      await publish(count, bytes, window);
       mayRepeat ||= event !== 'none';
       if (event === 'worker is killed') kill(victim);
       else if (event !== 'none') await gateway[event]().then(() => gateway.start());
