@@ -1,6 +1,6 @@
 // The rows of `make bench` for the main job from end to end: a device, the gateway, a local process over ipc, the
 // gateway again, and a subscriber. The gateway runs with its store and console, and each run starts a fresh process.
-// The device awaits each PUBACK, as most simple programs do.
+// The device awaits each PUBACK, as most simple programs do. NanoMQ plays the same rounds through its pub and sub.
 import type { Socket } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
 import { connectAsync } from 'mqtt';
@@ -31,13 +31,15 @@ const LOADS: readonly LoopLoad[] = [
 /** Node.js optimises code by how often it has run, which takes longer under a slow load. */
 const warmUpSeconds = (rate: number): number => (rate > 0 && rate <= 100 ? 30 : 8);
 const SETTLE_MS = 5000;
+const DAY_S = 86_400;
 export const [OUT, BACK] = [Buffer.from('plant:'), Buffer.from('result:')];
 export const SERVICE = 'persistence { enable = true, path = "{dir}/t.db" }, http_server.port = 0';
-export const PUB_AND_SUB = `${SERVICE}
-bridges.nng.pub.loop { enable = true, pub_url = "ipc://{dir}/out"
-  forwards = [{ local_topic = "plant/#", remote_topic = plant, nng_delimiter = ":", qos = 1 }] }
-bridges.nng.sub.back { enable = true, sub_url = "ipc://{dir}/back"
-  subscription = [{ remote_topic = result, local_topic = result, nng_delimiter = ":", qos = 1 }] }`;
+const PLAIN_BRIDGES = `
+bridges.nng.pub.loop { enable = true, clientid = "out", pub_url = "ipc://{dir}/out"
+  forwards = [{ local_topic = "plant/#", remote_topic = "plant", nng_delimiter = ":", qos = 1 }] }
+bridges.nng.sub.back { enable = true, clientid = "back", sub_url = "ipc://{dir}/back"
+  subscription = [{ remote_topic = "result", local_topic = "result", nng_delimiter = ":", qos = 1 }] }`;
+export const PUB_AND_SUB = SERVICE + PLAIN_BRIDGES;
 const WAYS = {
   pub: PUB_AND_SUB,
   push: `${SERVICE}
@@ -50,6 +52,12 @@ bridges.nng.req.loop { enable = true, req_url = "ipc://{dir}/out"
   work = [{ local_topic = "plant/#", result_topic = result }] }`,
 } as const;
 type LoopWay = keyof typeof WAYS;
+
+interface LoopContender {
+  readonly text: string;
+  readonly way: LoopWay;
+  readonly server: () => Promise<Server>;
+}
 
 /** @param prepare sets the handlers that must be there before the first message */
 export async function dial(protocol: Protocol, url: string, prepare?: (socket: SpSocket) => void): Promise<SpSocket> {
@@ -73,22 +81,23 @@ async function localProcess(way: LoopWay, folder: string, result: Buffer) {
 }
 
 /**
- * Rounds a second, processor microseconds a round, p99 latency in milliseconds, and peak MB. Throws if a round does not
- * come back.
+ * Rounds a second, processor microseconds a round, p99 latency in milliseconds, peak MB, and bytes written a second.
+ * Throws if a round does not come back.
  */
-async function measure(root: string, way: LoopWay, load: LoopLoad, seconds: number): Promise<number[]> {
+async function measure({ way, server }: LoopContender, load: LoopLoad, seconds: number): Promise<number[]> {
   const { outBytes, backBytes, rate } = load;
-  const gateway = await Server.gateway(root, [], WAYS[way]);
+  const gateway = await server();
   const ends: (() => unknown)[] = [() => gateway.stop()];
   try {
     await gateway.start();
-    const client = async () => {
-      const made = await connectAsync(`mqtt://127.0.0.1:${gateway.port}`, { reconnectPeriod: 0 });
+    const client = async (clientId: string, clean: boolean) => {
+      const made = await connectAsync(`mqtt://127.0.0.1:${gateway.port}`, { clientId, clean, reconnectPeriod: 0 });
       (made.stream as Socket).setNoDelay(true);
       ends.unshift(() => made.endAsync(true));
       return made;
     };
-    const [device, subscriber] = [await client(), await client()];
+    // Who pays for `work` wants no result lost either.
+    const [device, subscriber] = [await client('device', true), await client('subscriber', way !== 'work')];
     const { answer, stop } = await localProcess(way, gateway.folder, Buffer.alloc(backBytes, 2));
     ends.unshift(stop);
     const sent = Buffer.alloc(outBytes, 1);
@@ -113,31 +122,47 @@ async function measure(root: string, way: LoopWay, load: LoopLoad, seconds: numb
       return count;
     };
     await play(warmUpSeconds(rate));
-    const usedBefore = gateway.threadSeconds();
+    const [usedBefore, writtenBefore] = [gateway.threadSeconds(), gateway.diskBytes()];
     const count = await play(seconds);
     const latencies = tookMs.slice(-count).sort((a, b) => a - b);
     const usedUs = 1e6 * (gateway.threadSeconds() - usedBefore);
-    return [count / seconds, usedUs / count, latencies[Math.floor(0.99 * count)], gateway.rssMb('VmHWM')];
+    const written = (gateway.diskBytes() - writtenBefore) / seconds;
+    return [count / seconds, usedUs / count, latencies[Math.floor(0.99 * count)], gateway.rssMb('VmHWM'), written];
   } finally {
     for (const end of ends) await end();
   }
 }
 
-export async function loopLines(root: string, rounds: number, seconds: number): Promise<string[]> {
-  const rows = LOADS.flatMap((load) => {
-    const ways = load.outBytes > 0 ? (Object.keys(WAYS) as LoopWay[]) : (['pub'] as const);
-    return ways.map((way) => ({ load, way, samples: [] as number[][] }));
-  });
+/** @param nanomq the path of NanoMQ's program, if it is to be measured too */
+export async function loopLines(root: string, rounds: number, seconds: number, nanomq?: string): Promise<string[]> {
+  const contenders = (Object.keys(WAYS) as LoopWay[]).map(
+    (way): LoopContender => ({ text: `\`${way}\``, way, server: () => Server.gateway(root, [], WAYS[way]) }),
+  );
+  if (nanomq !== undefined)
+    contenders.push({ text: 'NanoMQ', way: 'pub', server: () => Server.nanomq(nanomq, PLAIN_BRIDGES) });
+  const rows = LOADS.flatMap((load) =>
+    contenders
+      .filter(({ way }) => load.outBytes > 0 || way === 'pub')
+      .map((contender) => ({ load, contender, samples: [] as number[][] })),
+  );
   for (let round = 0; round < rounds; round++)
-    for (const { load, way, samples } of rows) samples.push(await measure(root, way, load, seconds));
+    for (const { load, contender, samples } of rows) samples.push(await measure(contender, load, seconds));
   const whole = (figure: number): string => Math.round(figure).toLocaleString('en');
   return [
-    '| load | way | rounds a second | processor microseconds a round | of one core | p99, ms | peak MB |',
-    '|---|---|--:|--:|--:|--:|--:|',
-    ...rows.map(({ load, way, samples }) => {
-      const [rate, us, p99, peak] = [0, 1, 2, 3].map((column) => median(samples.map((sample) => sample[column])));
+    '| load | way | rounds a second | processor microseconds a round | of one core | p99, ms | peak MB | GB a day |',
+    '|---|---|--:|--:|--:|--:|--:|--:|',
+    ...rows.map(({ load, contender, samples }) => {
+      const [rate, us, p99, peak, written] = samples[0].map((_, at) => median(samples.map((sample) => sample[at])));
       const share = `${((us * rate) / 1e4).toFixed(1)} %`;
-      return `| ${[load.text, `\`${way}\``, whole(rate), whole(us), share, p99.toFixed(1), whole(peak)].join(' | ')} |`;
+      const figures = [
+        whole(rate),
+        whole(us),
+        share,
+        p99.toFixed(1),
+        whole(peak),
+        ((written * DAY_S) / 1e9).toFixed(1),
+      ];
+      return `| ${[load.text, contender.text, ...figures].join(' | ')} |`;
     }),
   ];
 }

@@ -1,8 +1,9 @@
 // `make bench`: the built gateway, the bare loop (bare.ts) and mosquitto side by side on this machine, the same load
 // for all, interleaved, several rounds, medians.
 //   npx tsx test/bench/run.ts [--only NAME[,NAME]] [--rounds N] [--seconds N] [--gateway-only] [--node="ARGS"]
-//   [--broker "NAME=COMMAND {port}"]... [--write]
+//   [--broker "NAME=COMMAND {port}"]... [--nanomq PROGRAM] [--write]
 // --only fleet runs all fleet loads (fleet.ts), to which --broker adds other brokers.
+// --nanomq adds NanoMQ to the rows of the main job (--only loop).
 // --node passes options to the gateway's node (--cpu-prof); --write puts the fleet's table into docs/benchmarks.md.
 // The load generator is `tidegate bench` in its own process; its CPU usage is shown, as it must not be the bottleneck.
 import { spawnSync } from 'node:child_process';
@@ -156,6 +157,7 @@ async function main(): Promise<void> {
       'gateway-only': { type: 'boolean', default: false },
       node: { type: 'string', default: '' },
       broker: { type: 'string', multiple: true, default: [] },
+      nanomq: { type: 'string' },
       write: { type: 'boolean', default: false },
     },
   });
@@ -241,7 +243,7 @@ async function main(): Promise<void> {
     if (wanted.includes(WORK))
       lines.push('', ...(await workLines(root, Number(values.rounds), Number(values.seconds))));
     if (wanted.includes(LOOP))
-      lines.push('', ...(await loopLines(root, Number(values.rounds), Number(values.seconds))));
+      lines.push('', ...(await loopLines(root, Number(values.rounds), Number(values.seconds), values.nanomq)));
     if (wanted.includes(PUSH))
       lines.push('', ...(await pushLines({ builds: [root], seconds: Number(values.rounds) * Number(values.seconds) })));
     const ways = waysOf(root, nodeArgs, program);

@@ -119,6 +119,20 @@ ${withPorts(more, { tls })}
     });
   }
 
+  /** NanoMQ with its defaults. `more` is appended to its configuration, and {dir} in it stands for its folder. */
+  static async nanomq(program: string, more: string): Promise<Server> {
+    const port = await freePort();
+    const conf = `listeners.tcp { bind = "127.0.0.1:${port}" }
+mqtt { max_packet_size = 8MB }
+log { to = [console], level = error }
+${more}
+`;
+    return new Server('NanoMQ', [port], program, (folder) => {
+      writeFileSync(path.join(folder, 'bench.conf'), conf.replaceAll('{dir}', folder));
+      return ['start', '--conf', path.join(folder, 'bench.conf')];
+    });
+  }
+
   /** Any other broker; {port} in the command line becomes its MQTT port. Words are split at spaces. */
   static async command(name: string, line: string): Promise<Server> {
     const port = await freePort();
