@@ -236,7 +236,6 @@ export class SysTree {
     publication.payloadEnd = publication.buffer.length;
     const { admission } = this.core;
     admission.admit(publication, admission.allowed, 'none', null);
-    this.core.router.stats.received--;
   }
 }
 

@@ -46,7 +46,6 @@ export interface SessionStats {
   /** Published through REST or by the embedding program. */
   receivedApi: number;
   bytesIn: number;
-  bytesOut: number;
   deniedPublish: number;
   tooLargePublish: number;
   deniedSubscribe: number;
@@ -73,7 +72,6 @@ export function newSessionStats(): SessionStats {
     receivedBytes: 0,
     receivedApi: 0,
     bytesIn: 0,
-    bytesOut: 0,
     deniedPublish: 0,
     tooLargePublish: 0,
     deniedSubscribe: 0,

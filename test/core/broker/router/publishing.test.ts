@@ -12,14 +12,13 @@ const SHARED = '$share/g/t';
 const earWith = (more: Partial<Receiver>): Ear => Object.assign(new Ear('a'), more);
 
 describe('a message', () => {
-  it('is counted for the router and for its topic', () => {
+  it('is counted for its topic', () => {
     const { routes, subscribe, deliver } = place();
     deliver(publicationOf('t', 'long'));
     subscribe(new Ear('a'), SHARED);
     expect(deliver(publicationOf('t'))).toBe(1);
     subscribe(new Ear('b'), 't');
     expect(deliver(publicationOf('t'))).toBe(2);
-    expect(routes.stats).toEqual({ received: 3, noSubscribers: 1 });
     expect(routes.route('t').count).toMatchObject({ messages: 3, bytes: 6, largestBytes: 4 });
   });
 
@@ -101,7 +100,6 @@ describe('a run', () => {
     const bench = place();
     bench.subscribe(new Ear('p'), 't', { noLocal: true });
     expect(publishRun(bench, publicationOf('t', PACKET.repeat(3)))).toBe(0);
-    expect(bench.routes.stats).toEqual({ received: 3, noSubscribers: 3 });
   });
 
   it('is dealt out to the members of a group', () => {
@@ -110,7 +108,6 @@ describe('a run', () => {
     for (const member of members) bench.subscribe(member, SHARED);
     expect(publishRun(bench, publicationOf('t', PACKET.repeat(3)))).toBe(3);
     expect(members.map(({ heard }) => heard.length)).toEqual([2, 1]);
-    expect(bench.routes.stats.noSubscribers).toBe(0);
   });
 
   it.each([

@@ -161,7 +161,8 @@ it('topics and "others" together count every message, despite evictions', () => 
         messages += view.messages;
         bytes += view.bytes;
       }
-      expect([messages, bytes]).toEqual([routes.stats.received, routes.stats.received * 2]);
+      const published = acts.reduce((sum, one) => sum + (one === 'rotate' ? 0 : one.topics), 0);
+      expect([messages, bytes]).toEqual([published, published * 2]);
     }),
     { numRuns: 15 },
   );
