@@ -8,8 +8,6 @@ export interface AttemptOptions {
   readonly timeoutMs?: number;
   /** Aborts the attempt. */
   readonly signal?: AbortSignal;
-  /** Idle time before TCP keep-alive probes; default 60,000. */
-  readonly keepAliveDelayMs?: number;
 }
 
 const TIMEOUT_MS = 10_000;

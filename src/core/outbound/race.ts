@@ -121,7 +121,7 @@ class Race {
       allowHalfOpen: true,
       noDelay: true,
       keepAlive: true,
-      keepAliveInitialDelay: this.attempt.options.keepAliveDelayMs ?? KEEP_ALIVE_DELAY_MS,
+      keepAliveInitialDelay: KEEP_ALIVE_DELAY_MS,
     };
     const socket = this.devices?.(local ?? '', isIP(address), options) ?? new Socket(options);
     socket.connect({ host: address, port, localAddress });

@@ -71,11 +71,8 @@ export function checkCertificates(loaded: Loaded, cwd: string, nowMs: number = D
 }
 
 /** Leaves out the files that cannot be read, which `tidegate check` finds by itself. */
-export function expiryWarnings(
-  loaded: Loaded,
-  cwd: string,
-  nowMs: number = Date.now(),
-): { key: string; message: string }[] {
+export function expiryWarnings(loaded: Loaded, cwd: string): { key: string; message: string }[] {
+  const nowMs = Date.now();
   return certificatesOf(loaded.tree, cwd, nowMs).flatMap((view) => {
     const { verdict, text } = validityOf(view, nowMs);
     const whose = view.hasCurrentSibling === true ? `, for ${view.subject},` : '';
