@@ -2,10 +2,12 @@
 // there (type by name, bytes as hex, defaults left out), and one decode/encode pair for every packet type. Used by
 // test/core/mqtt/codec, test/search/fuzz and test/e2e. The expectations come from the specifications, not from the
 // code.
+
 import { readdirSync, readFileSync } from 'node:fs';
 import { type Frame, newFrame, type SendingSide } from '../../src/core/mqtt/codec/codec.ts';
 import { readFrame } from '../../src/core/mqtt/codec/frame.ts';
 import { checkFrame, decodePacket, encodePacket } from '../../src/core/mqtt/codec/packet.ts';
+import { propertiesBytes, writeProperties } from '../../src/core/mqtt/codec/property.ts';
 import { decodePublish, encodePublish, newScan } from '../../src/core/mqtt/codec/publish.ts';
 import { type Origin, Publication } from '../../src/core/mqtt/message.ts';
 import type { ControlPacket, Qos, Version } from '../../src/core/mqtt/packet.ts';
@@ -175,4 +177,11 @@ export function decodeFrame(version: Version, buffer: Buffer, frame: Frame, from
 /** Encodes any packet. Throws ProtocolError. */
 export function encodeAny(version: Version, packet: AnyPacket): Buffer {
   return packet.type === types.PUBLISH ? encodePublish(version, packet) : encodePacket(version, packet);
+}
+
+/** Property Length and properties in a buffer of their own. */
+export function encodeProperties(properties: Properties | null, packet: number): Buffer {
+  const buffer = Buffer.allocUnsafe(propertiesBytes(properties, packet));
+  writeProperties(buffer, 0, properties, packet);
+  return buffer;
 }

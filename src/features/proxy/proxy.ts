@@ -31,7 +31,6 @@ export type ShareOptions = ProxyOptions['split'][number];
 export type MapOptions = NonNullable<ProxyOptions['map']>;
 export type FilterOptions = NonNullable<ProxyOptions['filter']>;
 export type TopicRuleOptions = ProxyOptions['topics'][number];
-export type TopicRoutingOptions = ProxyOptions['topicRouting'];
 export type TlsNameOptions = ProxyOptions['tlsNames'][number];
 export type WebOptions = NonNullable<ProxyOptions['web']>;
 /** undefined = leave the field, null = remove it, text = a template. */

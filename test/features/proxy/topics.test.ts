@@ -12,7 +12,7 @@ import { matches } from '../../../src/core/mqtt/topic.ts';
 import { listenMemory } from '../../../src/core/transport/memory.ts';
 import type { Connection, Listener } from '../../../src/core/transport/transport.ts';
 import { Proxies } from '../../../src/features/proxy/proxies.ts';
-import type { ProxyOptions, TopicRoutingOptions } from '../../../src/features/proxy/proxy.ts';
+import type { ProxyOptions } from '../../../src/features/proxy/proxy.ts';
 import { UpstreamTable } from '../../../src/features/proxy/topics/table.ts';
 import { Folder } from '../../core/auth/support.ts';
 import { type AnyPacket, decodeFrame, encodeAny, type PublishPacket } from '../../harness/packets.ts';
@@ -26,6 +26,8 @@ import {
   upstreamOptions,
 } from '../../harness/proxy-parts.ts';
 import { Random } from '../../harness/random.ts';
+
+type TopicRoutingOptions = ProxyOptions['topicRouting'];
 
 const RULES = [
   { filter: 'plant/+/alarm/#', upstream: 'alarms', clientId: null },

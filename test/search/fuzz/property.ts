@@ -1,9 +1,11 @@
 // Fuzz target: property blocks for every packet type. Invariants: only ProtocolError, bounds, and a decoded block
 // encodes to its stated size and survives a round trip.
+
 import { ProtocolError } from '../../../src/core/base/errors.ts';
-import { decodeProperties, encodeProperties, propertiesBytes } from '../../../src/core/mqtt/codec/property.ts';
+import { decodeProperties, propertiesBytes } from '../../../src/core/mqtt/codec/property.ts';
 import { PROPERTIES } from '../../../src/core/mqtt/property.ts';
 import type { FuzzTarget } from '../../harness/fuzz.ts';
+import { encodeProperties } from '../../harness/packets.ts';
 import type { Random } from '../../harness/random.ts';
 
 const IDS = PROPERTIES.map((row) => row.id);

@@ -235,13 +235,6 @@ export function propertiesBytes(properties: Properties | null, packet: number): 
   return varintBytes(bytes) + bytes;
 }
 
-/** Property Length and properties in a buffer of their own. */
-export function encodeProperties(properties: Properties | null, packet: number): Buffer {
-  const buffer = Buffer.allocUnsafe(propertiesBytes(properties, packet));
-  writeProperties(buffer, 0, properties, packet);
-  return buffer;
-}
-
 /** Encodes properties for the store: wire format without the Property Length. */
 export function packProperties(properties: Properties): Buffer {
   const buffer = Buffer.allocUnsafe(encodedPropertiesBytes(properties, STORED));

@@ -3,14 +3,13 @@ import { describe, expect, it } from 'vitest';
 import {
   decodeProperties,
   encodedPropertiesBytes,
-  encodeProperties,
   MAX_REPEATED,
   propertiesBytes,
   writeProperties,
 } from '../../../../src/core/mqtt/codec/property.ts';
 import * as packets from '../../../../src/core/mqtt/packet-type.ts';
 import { PROPERTIES, type Properties, WILL } from '../../../../src/core/mqtt/property.ts';
-import { bytes } from '../../../harness/packets.ts';
+import { bytes, encodeProperties } from '../../../harness/packets.ts';
 import { caught } from '../../../harness/thrown.ts';
 
 const {
