@@ -3,7 +3,7 @@
 import type { Loaded, Tree, TreeValue } from '../config/config.ts';
 import { decidesAccess, guardOf } from '../config/guards.ts';
 import { hidesFiles, valueAt, withoutNode } from '../config/keep.ts';
-import { ConfigError } from '../config/problem.ts';
+import { unlessInvalid } from '../config/problem.ts';
 import { type BlockNode, nodeAt, withNode } from '../config/text/node.ts';
 import { isTree } from '../config/tree.ts';
 import type { LoadKept } from '../edits/kept.ts';
@@ -24,12 +24,7 @@ export function openedFor(kept: BlockNode, path: Path, load: LoadKept): BlockNod
 
 /** null if they do not load without the kept changes, to which they may refer. */
 function filesAlone(load: LoadKept): Loaded | null {
-  try {
-    return load([], '');
-  } catch (error) {
-    if (error instanceof ConfigError) return null;
-    throw error;
-  }
+  return unlessInvalid(() => load([], ''));
 }
 
 /** null if it is not known. */

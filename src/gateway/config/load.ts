@@ -27,7 +27,15 @@ import { refusedRules, withoutBlocks } from './nanomq/refused-rules.ts';
 import { withNamedUsers } from './nanomq/user-list.ts';
 import { overriddenWarnings } from './overridden.ts';
 import { applyOverrides } from './overrides.ts';
-import { ConfigError, fileError, KEPT_NAME, type Position, type Problem, syntaxError } from './problem.ts';
+import {
+  ConfigError,
+  fileError,
+  KEPT_NAME,
+  type Position,
+  type Problem,
+  syntaxError,
+  unlessInvalid,
+} from './problem.ts';
 import { resetWarnings, withResetHint } from './resets.ts';
 import { type CheckedRoot, ROOT } from './schema/schema.ts';
 import { DEFAULTS, Sink } from './sink.ts';
@@ -291,15 +299,6 @@ function settleKept(
   const { ignored, shut, warnings: found } = lockOutcome(rulings, build);
   warnings.push(...found);
   return { tree: without(ignored), shut, lockedOut: ignored, keptKeys };
-}
-
-function unlessInvalid<T>(load: () => T): T | null {
-  try {
-    return load();
-  } catch (error) {
-    if (error instanceof ConfigError) return null;
-    throw error;
-  }
 }
 
 function locksIn(tree: BlockNode): (readonly string[])[] {

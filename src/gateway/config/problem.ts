@@ -89,6 +89,16 @@ export class ConfigError extends GatewayError {
   }
 }
 
+/** Null if `load` throws a ConfigError. Other errors pass. */
+export function unlessInvalid<T>(load: () => T): T | null {
+  try {
+    return load();
+  } catch (error) {
+    if (error instanceof ConfigError) return null;
+    throw error;
+  }
+}
+
 /** For a file that cannot be parsed. */
 export function syntaxError(at: Position, message: string): ConfigError {
   return new ConfigError([{ at, key: 'syntax', message }]);

@@ -5,7 +5,7 @@
 // MAX_FILE_BYTES over all files, MAX_DEPTH levels, MAX_INCLUDES nested files.
 import { isAbsolute, resolve as resolvePath } from 'node:path';
 import { betweenQuotes } from '../../../core/base/text/user-text.ts';
-import { ConfigError, type Position, type Problem } from '../problem.ts';
+import { ConfigError, type Position, type Problem, unlessInvalid } from '../problem.ts';
 import { Assembly } from './assembly.ts';
 import { lostByAssignment, lostRules } from './lost-rules.ts';
 import { FORBIDDEN_KEY, formatPath, joinPath, MAX_DEPTH, MAX_KEY, type ScalarNode } from './node.ts';
@@ -57,12 +57,7 @@ export function parseHocon(
 export function parsePath(text: string): string[] | null {
   const source: IncludeSource = { open: () => null, show: () => '' };
   const parser = new Parser(text, '', { source, warnings: [], assembly: new Assembly() }, [], [], 0);
-  try {
-    return parser.parseWholePath();
-  } catch (error) {
-    if (error instanceof ConfigError) return null;
-    throw error;
-  }
+  return unlessInvalid(() => parser.parseWholePath());
 }
 
 /** State shared by the parsers of a file and its includes. */
