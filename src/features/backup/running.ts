@@ -1,5 +1,6 @@
 // Finds the gateways that run a configuration on this machine.
 import { readlinkSync } from 'node:fs';
+import { orNull } from '../../core/base/errors.ts';
 import { boundFolders, markOf, runFolders } from '../../core/base/system/run-folder.ts';
 import { CtlClient } from '../../tools/cli/ctl/client.ts';
 import { type Env, type LocalGateway, localGateways } from '../../tools/cli/ctl/local.ts';
@@ -28,9 +29,5 @@ export async function gatewaysOf(main: string, env: Env): Promise<RunningGateway
 }
 
 function workdirOf(pid: number): string | null {
-  try {
-    return readlinkSync(`/proc/${pid}/cwd`);
-  } catch {
-    return null;
-  }
+  return orNull(() => readlinkSync(`/proc/${pid}/cwd`));
 }

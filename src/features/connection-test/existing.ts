@@ -2,6 +2,7 @@
 // user, so a second login can disconnect a bridge.
 
 import { statSync } from 'node:fs';
+import { orNull } from '../../core/base/errors.ts';
 import type { BridgeStatus, RemoteWindow } from '../../core/bridge/bridge.ts';
 import { connectPacket, remoteTarget } from '../uplinks/line/connect.ts';
 import { connectForms } from '../uplinks/line/opening.ts';
@@ -57,11 +58,7 @@ export function existingUplink(options: MqttBridgeOptions, status: ShownStatus):
 
 /** Copying can preserve the time of modification, but not this one. It is 0 for PEM text or a missing file. */
 function changedAt(file: string): number {
-  try {
-    return statSync(file).ctimeMs;
-  } catch {
-    return 0;
-  }
+  return orNull(() => statSync(file).ctimeMs) ?? 0;
 }
 
 export function serversOf({ server, hybridServers }: MqttBridgeOptions): string[] {

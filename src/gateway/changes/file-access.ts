@@ -5,6 +5,7 @@ import { lstatSync, readlinkSync, statSync } from 'node:fs';
 import { homedir } from 'node:os';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { orNull } from '../../core/base/errors.ts';
 import type { Loaded } from '../config/config.ts';
 import { isWritten, type NamedFile, namedFiles } from '../config/named-files.ts';
 import { keptPath } from '../edits/kept.ts';
@@ -103,7 +104,7 @@ class FileAccess {
 /** Whether a folder is for more than the gateway's data. */
 function isShared(folder: string, { files }: Loaded): boolean {
   const foreign = [...files, homedir(), fileURLToPath(import.meta.url), '/var/log', '/var/lib', '/dev'];
-  const mode = attempt(() => statSync(folder).mode) ?? 0;
+  const mode = orNull(() => statSync(folder).mode) ?? 0;
   // Sticky, as /tmp is.
   return (mode & 0o1000) !== 0 || foreign.some((one) => isWithin(realOf(one), folder));
 }
@@ -114,9 +115,7 @@ function filesOf(loaded: Loaded): RealFile[] {
     ...filesBesideStore(loaded.config).map(([key, file]) => ({ key, path: file, use: 'store' as const })),
     ...loaded.files.map((file) => ({ key: 'the configuration', path: file, use: 'read' as const })),
   ];
-  return files.flatMap(
-    (file) => attempt(() => realPaths(file, loaded))?.map((real) => ({ ...file, path: real })) ?? [],
-  );
+  return files.flatMap((file) => orNull(() => realPaths(file, loaded))?.map((real) => ({ ...file, path: real })) ?? []);
 }
 
 /** Logs may share a file, and so may tables. */
@@ -134,7 +133,7 @@ function covers(file: RealFile, real: string): boolean {
 
 /** A device, a pipe or a hard link leads out of its folder. */
 function isOrdinary(real: string): boolean {
-  const found = attempt(() => lstatSync(real));
+  const found = orNull(() => lstatSync(real));
   return found === null || (found.isFile() && found.nlink === 1);
 }
 
@@ -155,7 +154,7 @@ export function realOf(file: string): string {
   let real = path.isAbsolute(file) ? '/' : process.cwd();
   for (let links = 0; names.length > 0; ) {
     const next = path.join(real, names.shift() as string);
-    const target = attempt(() => readlinkSync(next));
+    const target = orNull(() => readlinkSync(next));
     if (target === null) real = next;
     else if (++links > MOST_LINKS) throw new Error(`${file}: too many symbolic links`);
     else {
@@ -164,13 +163,4 @@ export function realOf(file: string): string {
     }
   }
   return real;
-}
-
-/** Null if there is nothing to be found. */
-function attempt<T>(look: () => T): T | null {
-  try {
-    return look();
-  } catch {
-    return null;
-  }
 }

@@ -2,6 +2,7 @@
 // its verdicts. Except for look(), the caller holds the mutex.
 import { randomBytes } from 'node:crypto';
 import type { Timer } from '../../core/base/clock.ts';
+import { orNull } from '../../core/base/errors.ts';
 import type { Cell } from '../../core/base/metrics.ts';
 import type { Mutex } from '../../core/base/mutex.ts';
 import { brief } from '../../core/base/text/brief.ts';
@@ -481,11 +482,7 @@ export class Trials {
 
   /** The files as they are now; null if they are invalid. */
   private filesWith(kept: string | undefined): Loaded | null {
-    try {
-      return this.parts.load([], kept);
-    } catch {
-      return null;
-    }
+    return orNull(() => this.parts.load([], kept));
   }
 
   /** The tree with the values that are really in force for the keys that wait for a restart. */

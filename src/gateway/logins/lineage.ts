@@ -9,6 +9,7 @@
 import { createHash } from 'node:crypto';
 import { realpathSync } from 'node:fs';
 import type { Identity } from '../../core/auth/auth.ts';
+import { orNull } from '../../core/base/errors.ts';
 import { isPemText } from '../../core/base/net/pem.ts';
 import { readRegularFile } from '../../core/base/system/regular-file.ts';
 import { decodeText } from '../../core/base/text/user-text.ts';
@@ -56,11 +57,7 @@ function marksOf(file: string): string[] | null {
 }
 
 function realPath(file: string): string {
-  try {
-    return realpathSync(file);
-  } catch {
-    return file;
-  }
+  return orNull(() => realpathSync(file)) ?? file;
 }
 
 /** Inline PEM has no path. */

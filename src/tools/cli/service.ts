@@ -4,6 +4,7 @@
 import { closeSync, fchmodSync, fchownSync, lstatSync, openSync, realpathSync, writeFileSync } from 'node:fs';
 import { basename, dirname, resolve, sep } from 'node:path';
 import { parseEnv } from 'node:util';
+import { orNull } from '../../core/base/errors.ts';
 import { textOrEmpty } from '../../core/base/system/optional-files.ts';
 import { type Ask, askSystem } from './ask-system.ts';
 
@@ -146,9 +147,5 @@ export function writePrivateFile(file: string, text: string, user: ServiceUser |
 }
 
 function realFolder(folder: string): string {
-  try {
-    return realpathSync(folder);
-  } catch {
-    return resolve(folder);
-  }
+  return orNull(() => realpathSync(folder)) ?? resolve(folder);
 }

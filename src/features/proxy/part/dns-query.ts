@@ -6,7 +6,7 @@ import { createSocket } from 'node:dgram';
 import { getServers } from 'node:dns';
 import { connect, isIP } from 'node:net';
 import dnsPacket, { type Answer, type DecodedPacket } from 'dns-packet';
-import { errorText, GatewayError } from '../../../core/base/errors.ts';
+import { errorText, GatewayError, orNull } from '../../../core/base/errors.ts';
 import { parseHostPort } from '../../../core/transport/address.ts';
 import type { DnsQuery, DnsRecord } from '../../../core/transport/transport.ts';
 
@@ -115,11 +115,7 @@ function overUdp(host: string, port: number, bytes: Buffer, fits: Fits, signal: 
 
 /** Returns null if this is not a DNS message: a stray datagram must not fail the query. */
 function decoded(message: Buffer): DecodedPacket | null {
-  try {
-    return dnsPacket.decode(message);
-  } catch {
-    return null;
-  }
+  return orNull(() => dnsPacket.decode(message));
 }
 
 function overTcp(host: string, port: number, bytes: Buffer, fits: Fits, signal: AbortSignal): Promise<DecodedPacket> {

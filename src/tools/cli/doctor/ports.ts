@@ -3,7 +3,7 @@
 
 import { constants, readlinkSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { errorCode } from '../../../core/base/errors.ts';
+import { errorCode, orNull } from '../../../core/base/errors.ts';
 import { isLoopback } from '../../../core/base/net/networks.ts';
 import { namesOrEmpty, textOrEmpty } from '../../../core/base/system/optional-files.ts';
 import { isInUse, Port, type PortAddress, portText } from '../../../core/transport/ports.ts';
@@ -141,9 +141,5 @@ function rowsOf(file: string): string[][] {
 }
 
 function linkOf(path: string): string {
-  try {
-    return readlinkSync(path);
-  } catch {
-    return '';
-  }
+  return orNull(() => readlinkSync(path)) ?? '';
 }
