@@ -2,7 +2,8 @@
 // gateway/transports.ts before a proxy dials; it is also checked at start. With none left, the event loop silently
 // closes new connections, so a reserve is kept: excess clients are refused and counted, and files can still be opened.
 // Source: getrlimit(2), open(2): a new descriptor gets the lowest free number.
-import { closeSync, openSync, readFileSync } from 'node:fs';
+import { closeSync, openSync } from 'node:fs';
+import { textOrEmpty } from '../base/system/optional-files.ts';
 
 /** Reserve when accepting: this connection and others just accepted may each need a second one for a server. */
 export const ACCEPT_RESERVE = 64;
@@ -51,10 +52,6 @@ function ranOut(error: unknown): boolean {
 }
 
 function systemLimit(): number | null {
-  try {
-    const found = /^Max open files +([0-9]+)/m.exec(readFileSync('/proc/self/limits', 'latin1'));
-    return found === null ? null : Number(found[1]);
-  } catch {
-    return null;
-  }
+  const found = /^Max open files +([0-9]+)/m.exec(textOrEmpty('/proc/self/limits'));
+  return found === null ? null : Number(found[1]);
 }

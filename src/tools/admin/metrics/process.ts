@@ -1,12 +1,13 @@
 // Process metrics: memory, CPU time, event-loop lag, file descriptors, uptime. Declared once by
 // web/console.ts. Values are read at scrape time; only Node's event-loop histogram runs in between. Names
 // follow Prometheus client conventions. Never negative: clocks are monotonic and values are clamped at 0.
-import { readdirSync, readFileSync } from 'node:fs';
+import { readdirSync } from 'node:fs';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { getHeapStatistics } from 'node:v8';
 import type { Clock, Timer } from '../../../core/base/clock.ts';
 import type { MetricSpec, Metrics } from '../../../core/base/metrics.ts';
 import type { Service } from '../../../core/base/service.ts';
+import { textOrEmpty } from '../../../core/base/system/optional-files.ts';
 
 /**
  * Sampling of the event loop. Each sample wakes the process, which at low rates costs as much as a message does, so the
@@ -163,13 +164,9 @@ export class ProcessMetrics implements Service {
 
 /** The soft limit, which may be raised at run time; 0 if unknown. */
 function maxDescriptors(): number {
-  try {
-    const found = /^Max open files +(\d+|unlimited)/m.exec(readFileSync('/proc/self/limits', 'latin1'));
-    if (found === null) return 0;
-    return found[1] === 'unlimited' ? Number.POSITIVE_INFINITY : Number(found[1]);
-  } catch {
-    return 0;
-  }
+  const found = /^Max open files +(\d+|unlimited)/m.exec(textOrEmpty('/proc/self/limits'));
+  if (found === null) return 0;
+  return found[1] === 'unlimited' ? Number.POSITIVE_INFINITY : Number(found[1]);
 }
 
 /**
