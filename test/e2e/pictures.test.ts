@@ -1,9 +1,11 @@
 // Large messages are not copied, and their buffers are reused (src/core/base/bytes/shared-bytes.ts). Whatever still
 // refers to a picture must find it unchanged after many others have come, over MQTT and over SP.
+import { setTimeout as pause } from 'node:timers/promises';
 import { connectAsync } from 'mqtt';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { SharedBytes } from '../../src/core/base/bytes/shared-bytes.ts';
 import { Message } from '../../src/core/mqtt/message.ts';
+import { dial } from '../../src/tools/library/nng/nng.ts';
 import { tempFolder } from '../harness/folders.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
 import { Cameras, drawPicture, framesOf, type Picture } from '../harness/pictures.ts';
@@ -157,3 +159,31 @@ test('a buffer that is given back while a queue refers to it is found', async ()
   onTestFinished(() => uncopied.mockRestore());
   expect(await wronged(1, false)).toEqual(expect.arrayContaining(['queue', 'spool', 'retained']));
 });
+
+test.for([true, false])(
+  'a worker that lags gets each picture whole, behind its topic (stored: %s)',
+  async (isStored) => {
+    const [dir, random] = [tempFolder(), new Random(3)];
+    const gateway = await testGateway(`listeners.tcp.bind = "127.0.0.1:0"
+    persistence { enable = ${isStored}, path = "${dir}/t.db" }
+    bridges.nng.pull.in { enable = true, pull_url = "ipc://${dir}/in", subscription = [{ nng_delimiter = ":", qos = 1 }] }
+    bridges.nng.req.w { enable = true, req_url = "ipc://${dir}/w", window = 8
+      work = [{ local_topic = "cam/#", frame = topic, remote_topic = job, nng_delimiter = ":" }] }`);
+    onTestFinished(() => gateway.stop());
+    const got: Buffer[] = [];
+    const worker = await dial('rep0', `ipc://${dir}/w`);
+    onTestFinished(() => worker.close({ timeoutMs: 0 }));
+    void worker.serve(async (job) => {
+      got.push(Buffer.from(job));
+      await pause(5);
+      return '';
+    });
+    const pictures = Array.from({ length: 30 }, (_, i) => drawPicture(random, i, `cam/${i}`));
+    const cameras = new Cameras(gateway.port, `${dir}/in`);
+    onTestFinished(() => cameras.end());
+    await cameras.send(pictures, random);
+    await expect.poll(() => got.length).toBe(pictures.length);
+    got.sort(Buffer.compare);
+    expect(pictures.filter(({ bytes }, i) => !got[i].equals(Buffer.concat([Buffer.from('job:'), bytes])))).toEqual([]);
+  },
+);

@@ -96,6 +96,15 @@ export interface Receipt {
   closing?(): boolean;
 }
 
+/** A message in pieces: head + bytes[start, end). The head is copied, and so are the bytes unless they are shared. */
+export interface FrameBytes {
+  readonly head: Uint8Array;
+  readonly bytes: Uint8Array;
+  readonly start: number;
+  readonly end: number;
+  readonly shared: SharedBytes | null;
+}
+
 /** Callbacks of a request: the reply (for a survey, each response), then the outcome. */
 export interface ReplyHandler {
   /** req0: replaces the socket's option of this name for one request. */
@@ -175,7 +184,7 @@ export interface Pattern {
   subscribe?(prefix: Uint8Array): void;
   unsubscribe?(prefix: Uint8Array): void;
   request?(body: Uint8Array, timeoutMs: number, asking: ReplyHandler, startWithinMs?: number): (() => void) | null;
-  requestFrom?(peer: SpPeer, body: Uint8Array, asking: ReplyHandler): () => void;
+  requestFrom?(peer: SpPeer, frame: FrameBytes, asking: ReplyHandler): () => void;
   onRequest?(handler: OnRequest): void;
   /** Called when the socket stops: cancels timers and notifies pending requests. */
   stop?(): void;

@@ -163,3 +163,11 @@ export async function listening(
 export function framed(...texts: string[]): string {
   return Buffer.from(texts.map((text) => frameHex(text)).join(''), 'hex').toString('latin1');
 }
+
+export const frameOf = (bytes: Uint8Array) => ({
+  head: Buffer.alloc(0),
+  bytes,
+  start: 0,
+  end: bytes.length,
+  shared: null,
+});

@@ -5,7 +5,7 @@ import { UNLABELLED } from '../../../src/core/sp/pattern.ts';
 import { PROTOCOLS } from '../../../src/core/sp/protocol.ts';
 import type { PipeGate } from '../../../src/core/sp/sp.ts';
 import { testDriver } from '../../harness/sp-sockets.ts';
-import { FULL, framed, listening, PARTS } from './bench.ts';
+import { FULL, framed, frameOf, listening, PARTS } from './bench.ts';
 
 const BODY = Buffer.from('a');
 const asker = () => ({ reply: vi.fn(), ended: vi.fn() });
@@ -29,7 +29,7 @@ test('calls that are meant for other protocols do nothing', async () => {
   socket.subscribe(BODY);
   socket.unsubscribe(BODY);
   socket.limitRequests?.(1, 0);
-  expect([socket.request?.(BODY, 0, asker()), socket.requestFrom?.(pipe, BODY, asker())]).toEqual([null, null]);
+  expect([socket.request?.(BODY, 0, asker()), socket.requestFrom(pipe, frameOf(BODY), asker())]).toEqual([null, null]);
 });
 
 test('the buffers of the kernel are added up, and lifted for every peer', async () => {
@@ -118,7 +118,7 @@ describe('a request', () => {
   test('to one peer must fit its window, with the request id', async () => {
     const { socket, connectPipe } = await listening('req0');
     const [, pipe] = connectPipe(true, { taken: false });
-    const isSent = (bytes: number) => socket.requestFrom?.(pipe, Buffer.alloc(bytes), asker()) !== null;
+    const isSent = (bytes: number) => socket.requestFrom(pipe, frameOf(Buffer.alloc(bytes)), asker()) !== null;
     expect([488, 489, 488].map(isSent)).toEqual([true, false, true]);
   });
 
@@ -129,7 +129,7 @@ describe('a request', () => {
     const { socket, connectPipe } = await listening('req0');
     const [peer, pipe] = connectPipe();
     const asking = asker();
-    socket.requestFrom?.(pipe, BODY, asking);
+    socket.requestFrom(pipe, frameOf(BODY), asking);
     peer.close({ by: 'error', error });
     await nextRound();
     expect(asking.ended.mock.calls).toEqual([[end]]);

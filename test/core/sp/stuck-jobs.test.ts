@@ -1,7 +1,7 @@
 // A job that is stuck on a broken line is sent again on the next connection, so it must not outlive this one.
 import { expect, test, vi } from 'vitest';
 import type { PipeView } from '../../../src/core/sp/sp.ts';
-import { KNOWN, listening, REMOTE } from './bench.ts';
+import { frameOf, KNOWN, listening, REMOTE } from './bench.ts';
 
 async function afterJob(remoteAddress: string, isDialed: boolean) {
   const { socket, clock, turn, room, dial, connect } = await listening('req0');
@@ -9,7 +9,7 @@ async function afterJob(remoteAddress: string, isDialed: boolean) {
   socket.onEvent((event) => event.kind === 'pipe-up' && pipes.push(event.pipe));
   const peerState = { ...KNOWN, unacknowledgedBytes: () => 0, answers: () => false, discardOnClose: vi.fn() };
   const peer = await (isDialed ? dial : connect)(true, { remoteAddress, peerState });
-  const ask = () => socket.requestFrom?.(pipes[0], Buffer.from('job'), { reply() {}, ended() {} });
+  const ask = () => socket.requestFrom(pipes[0], frameOf(Buffer.from('job')), { reply() {}, ended() {} });
   ask();
   turn.settle();
   clock.advance(1000);

@@ -13,6 +13,7 @@ import { writeMessageJson } from '../../mqtt/message-json.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import type { Properties } from '../../mqtt/property.ts';
 import { type Entry, READY_MADE } from '../../queue/queue.ts';
+import type { FrameBytes } from '../../sp/sp.ts';
 import type { Compat, ForwardOptions } from '../bridge.ts';
 import { arrivalTimeIn, jobIdIn, withoutStamp } from '../stamps.ts';
 import { hasTrace, TRACE_BYTES, traceHeader } from '../trace.ts';
@@ -34,7 +35,7 @@ export type FrameRule = Pick<
   'localTopic' | 'remoteTopic' | 'nngDelimiter' | 'payload' | 'metadata' | 'frame' | 'tag' | 'trace'
 >;
 
-export class Outgoing {
+export class Outgoing implements FrameBytes {
   /** True if a frame is only headOf() and the unchanged payload. */
   private readonly plain: boolean;
   /** True if frames contain a time or a job id, so that a message must be stamped before it is queued or made. */
@@ -111,9 +112,6 @@ export class Outgoing {
 function hasMetadata({ payload, metadata }: FrameRule): boolean {
   return payload === 'json' && metadata === true;
 }
-
-/** A frame before it is joined: head + bytes[start, end). */
-export type FrameBytes = Readonly<Pick<Outgoing, 'head' | 'bytes' | 'start' | 'end' | 'shared'>>;
 
 /**
  * The label of a queue entry: its rule's frame format, so that editing the rules does not change what is queued.

@@ -10,7 +10,7 @@ import { type Log, limitLog } from '../../base/log/log.ts';
 import type { Delivery } from '../../queue/delivery.ts';
 import type { Dispatcher } from '../../queue/dispatcher.ts';
 import type { Entry } from '../../queue/queue.ts';
-import type { PipeView, ReplyHandler, RequestEnd, SpSocket } from '../../sp/sp.ts';
+import type { FrameBytes, PipeView, ReplyHandler, RequestEnd, SpSocket } from '../../sp/sp.ts';
 import { TopicAffinity } from './affinity.ts';
 import { JobLine } from './job-line.ts';
 import { type BridgeParts, PROBATION_MS, STOCK_LIMIT_BYTES } from './link.ts';
@@ -227,7 +227,7 @@ export class WorkerPool {
   }
 
   /** Sends a job to the worker with the fewest; of equals, the one that has waited longest. False if none takes it. */
-  send(socket: SpSocket, delivery: Delivery, together: number, body: () => Uint8Array, full: Worker[] = []): boolean {
+  send(socket: SpSocket, delivery: Delivery, together: number, body: () => FrameBytes, full: Worker[] = []): boolean {
     const { topic } = delivery.entry.message;
     const own = this.affinity?.assign(topic, isReplying) ?? this.affinity?.assign(topic, isAwake);
     if (own !== undefined) {
@@ -267,7 +267,7 @@ export class WorkerPool {
     if (jobs.length > 0) this.dispatcher.lost(jobs);
   }
 
-  private sendTo(socket: SpSocket, worker: Worker, delivery: Delivery, together: number, body: Uint8Array): boolean {
+  private sendTo(socket: SpSocket, worker: Worker, delivery: Delivery, together: number, body: FrameBytes): boolean {
     const overdue = worker.overdue.get(delivery);
     // A worker that has woken up still has the overdue jobs that it has not passed over.
     const kept = overdue !== undefined && worker.stalls === 0 && overdue.serial > worker.lastAnswered;
@@ -284,7 +284,7 @@ export class WorkerPool {
   }
 
   /** The reply only shows that the worker is alive. One that has merely ignored a job would never reply otherwise. */
-  private sendCopy(socket: SpSocket, worker: Worker, body: Uint8Array): void {
+  private sendCopy(socket: SpSocket, worker: Worker, body: FrameBytes): void {
     const serial = ++this.serial;
     const reply = (): void => {
       worker.answered(serial);

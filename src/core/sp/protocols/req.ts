@@ -6,7 +6,7 @@
 // Named in protocol.ts. Source: sp-reqrep of the nanomsg RFCs, nng_req(7).
 import { SHARE_BYTES, SharedBytes } from '../../base/bytes/shared-bytes.ts';
 import type { Timer } from '../../base/clock.ts';
-import type { Host, Pattern, ProtocolRow, Receipt, ReplyHandler, RequestEnd, SpPeer } from '../pattern.ts';
+import type { FrameBytes, Host, Pattern, ProtocolRow, Receipt, ReplyHandler, RequestEnd, SpPeer } from '../pattern.ts';
 import { AnswerTimes } from './answer-times.ts';
 import { bodyStart, firstNumber, joinRequest, nextNumber, readWord, WORD_BYTES } from './backtrace.ts';
 import { receiptOf } from './fanout.ts';
@@ -14,7 +14,7 @@ import { PeerLoad } from './peer-load.ts';
 
 /** A request with a time limit ends when this many peers have disconnected over it: it may be what breaks them. */
 const MOST_LOSSES = 3;
-const NO_BYTES = new Uint8Array(0);
+const NO_BYTES = Buffer.alloc(0);
 
 interface Request {
   readonly number: number;
@@ -71,11 +71,12 @@ class Req implements Pattern {
     return () => this.close(request);
   }
 
-  requestFrom(peer: SpPeer, body: Uint8Array, asking: ReplyHandler): () => void {
+  requestFrom(peer: SpPeer, { head, bytes, start, end, shared }: FrameBytes, asking: ReplyHandler): () => void {
     this.number = nextNumber(this.number);
     const request = this.add(null, asking, 0);
     this.header.writeUInt32BE(request.number);
-    this.transmit(request, peer, this.header, body);
+    const before = head.length === 0 ? this.header : Buffer.concat([this.header, head]);
+    this.transmit(request, peer, before, bytes, start, end, shared);
     return () => this.close(request);
   }
 
@@ -225,7 +226,9 @@ class Req implements Pattern {
       return false;
     }
     this.unsent.delete(request);
-    this.transmit(request, best, NO_BYTES, message);
+    // Our own copy never changes, so a large one is not copied again.
+    const shared = message.length >= SHARE_BYTES ? new SharedBytes(message) : null;
+    this.transmit(request, best, NO_BYTES, message, 0, message.length, shared);
     const { resendMs = host.resendMs } = request.asking;
     if (resendMs > 0)
       request.resend = host.clock.after(resendMs, () => {
@@ -235,15 +238,20 @@ class Req implements Pattern {
     return true;
   }
 
-  private transmit(request: Request, peer: SpPeer, head: Uint8Array, body: Uint8Array): void {
+  private transmit(
+    request: Request,
+    peer: SpPeer,
+    head: Uint8Array,
+    body: Uint8Array,
+    start: number,
+    end: number,
+    shared: SharedBytes | null,
+  ): void {
     this.loadOf(peer).add(request.number, ++this.sentCount, request.timeoutMs);
     request.peer = peer;
-    // Our own copy never changes, so a large one is not copied again.
-    const { message } = request;
-    const shared = message !== null && message.length >= SHARE_BYTES ? new SharedBytes(message) : null;
-    peer.send(head, body, 0, body.length, shared);
+    peer.send(head, body, start, end, shared);
     this.host.stats.messagesSent++;
-    this.host.stats.bytesSent += head.length + body.length;
+    this.host.stats.bytesSent += head.length + end - start;
   }
 
   private loadOf(peer: SpPeer): PeerLoad {
