@@ -16,6 +16,8 @@ export function isCostly(failure: DeliveryFailure | null): boolean {
 export interface FailureHints {
   /** After its attempts the message becomes a dead letter even if there is no other message to try. */
   readonly certain?: boolean;
+  /** With `certain`: the message has waited long enough for a witness, so newer messages do not put that off. */
+  readonly overdue?: boolean;
   /** The receiver is known to take other messages, so the breaker stays closed until the attempts are used up. */
   readonly up?: boolean;
   /** The reason names a feature of the message. If that is still unproven when another passes, no attempt follows. */

@@ -213,7 +213,7 @@ export class Dispatcher implements QueueConsumer {
   failed(delivery: Delivery, failure: DeliveryFailure, reason: string, hints: FailureHints = {}): void {
     const { evidence, budget } = this;
     const nowMs = this.clock.mono();
-    const { certain = false, up = false } = hints;
+    const { certain = false, overdue = false, up = false } = hints;
     // The sender may suspect a feature of the message, such as its size. That is believed only at the start of the
     // trouble: if the line also breaks by itself, or the breaker has already paused, an outage is just as likely.
     const explained = hints.explained === true && !evidence.flapping && (this.breaker?.round ?? 0) === 0;
@@ -256,7 +256,7 @@ export class Dispatcher implements QueueConsumer {
     const needed = evidence.failuresLike(delivery.entry) === 1 || this.breaker?.retrying === delivery;
     // Without a strike, a message is condemned only if the sender is certain and no other message could be a witness.
     // Otherwise a lone job that crashes its worker would be retried for ever.
-    if (usedUp && (strikes > 0 ? trusted : certain && this.isLastToTry()))
+    if (usedUp && (strikes > 0 ? trusted : certain && (overdue || this.isLastToTry())))
       delivery.history = { ...delivery.history, condemned: true };
     if (delivery.history.condemned && (certain || !overloaded)) this.giveUp(delivery);
     else this.deliveries.defer(delivery, needed);

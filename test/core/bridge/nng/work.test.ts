@@ -578,6 +578,25 @@ test.each([
   expect(results()).toHaveLength(50 - dead);
 });
 
+test.each([{ order: 'topic' }, { affinity: 'topic' }] as const)(
+  'a failed job does not block its topic while readings keep coming, with %o',
+  async (keys) => {
+    await start({ ...SAYING, ...keys });
+    await answering((job) => (job === 'a-bad' ? '!failed' : job));
+    const good = Array.from({ length: 40 }, (_, i) => `a${i}`);
+    for (const job of ['a-bad', ...good]) await queue(job).then(() => passSeconds(1));
+    expect([results(), deadLetters()]).toEqual([good, 1]);
+  },
+);
+
+test('if all jobs of three topics fail for ten minutes while more keep coming, the queue keeps all but a few', async () => {
+  await start({ ...SAYING, order: 'topic' });
+  await answering(() => '!failed');
+  for (let i = 0; i < 300; i++) await queue(`${'abc'[i % 3]}${i}`).then(() => passSeconds(2));
+  // New jobs keep the pauses at 5 s, and each dead letter takes twice the attempts of the one before.
+  expect([deadLetters(), queued()]).toEqual([4, 296]);
+});
+
 test('a "later" that comes after the timeout is no result', async () => {
   await start(SAYING);
   await queue('a');
