@@ -22,6 +22,8 @@ const REASON_CHARACTERS = 200;
 const BUSY: readonly (number | null)[] = [429, 503];
 /** Bad Gateway and Gateway Timeout, with which a proxy answers while the service behind it is away. */
 const AWAY: readonly (number | null)[] = [502, 504];
+/** It is about the URL, which all messages share. Some proxies answer so while their service is away. */
+const NOT_FOUND = 404;
 /** A serial webhook waits this long after a 429 without Retry-After, since services ban senders who keep trying. */
 const LIMITED_MS = 5000;
 
@@ -189,7 +191,7 @@ export class WebhookSender extends SinkSender {
     const isLate = clock.mono() - beganMs >= 0.9 * this.settings.cancelTimeoutMs;
     const isSetAside = deliveries[0].place === 'set aside';
     const failure = failureOf(result, isLate, isSetAside);
-    const keepsPlace = this.isSerial && failure !== 'rejected' && !isSetAside;
+    const keepsPlace = this.isSerial && (failure !== 'rejected' || result.status === NOT_FOUND) && !isSetAside;
     const reason = reasonOf(result, this.parts.http);
     if (failure === null || askedMs > 0) dispatcher.unavailable(deliveries, reason, askedMs);
     else dispatcher.batchFailed(deliveries, keepsPlace ? 'busy' : failure, reason);

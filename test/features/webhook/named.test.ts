@@ -1,4 +1,5 @@
 // Named webhooks in a gateway: their keys, changes, dry runs and books.
+import { createServer } from 'node:http';
 import { expect, onTestFinished, test } from 'vitest';
 import { Site } from '../../gateway/site.ts';
 import { CHAT_SERVICES, ChatStandIn } from '../../harness/chat-stand-ins.ts';
@@ -43,4 +44,28 @@ test('a change replaces only its own webhook, which then sends what has waited',
     pointer: '/to_webhook',
   });
   expect(await site.call('POST', '/test_webhook', { name: 'gone', payload: '' })).toMatchObject({ error: 'webhook' });
+});
+
+test.each([1, 3, 4, 6])('an all-clear does not overtake its alarm after %i answers of 404', async (count) => {
+  const got: string[] = [];
+  let left = count;
+  const service = createServer(async (request, response) => {
+    const body = Buffer.concat(await request.toArray()).toString();
+    if (left <= 0) got.push(body);
+    response.writeHead(left-- > 0 ? 404 : 200).end();
+  });
+  const site = new Site();
+  onTestFinished(() => site.remove());
+  await site.start(`listeners.tcp.bind = "127.0.0.1:0", http_server.port = 0
+    webhooks.chat.url = "http://127.0.0.1:${await onLoopback(service)}/", rules.tell { from = a, to_webhook = chat }`);
+  const texts = ['too hot', 'cooled down'];
+  for (const payload of texts) await site.call('POST', '/mqtt/publish', { topic: 'a', payload, qos: 1 });
+  await expect.poll(() => got).toEqual(texts);
+});
+
+test('a rule may name a webhook that is switched off, as in a file', async () => {
+  const site = new Site();
+  onTestFinished(() => site.remove());
+  await site.start(`listeners.tcp.bind = "127.0.0.1:0", http_server.port = 0, ${CHAT}, webhooks.chat.enable = false`);
+  expect(await site.call('PUT', '/rules/new', { from: 'b', to_webhook: 'chat' })).toMatchObject({ code: 0 });
 });

@@ -183,8 +183,8 @@ export class RulesControl implements RuleControl, Part {
       if (table === undefined) problems.push({ key: 'to_table', text: 'there is no such table' });
       if (spread !== null) problems.push({ key: 'set', text: spread });
     }
-    const { webhooks } = this.parts.editor.loaded.config;
-    if (enable && typeof toWebhook === 'string' && !webhooks.some((one) => one.name === toWebhook))
+    const { tree } = this.parts.editor.loaded;
+    if (enable && typeof toWebhook === 'string' && valueAt(tree, ['webhooks', toWebhook]) === undefined)
       problems.push({ key: 'to_webhook', text: 'there is no such webhook' });
     if (problems.length > 0) return { ...wrong(problems), why: 'invalid' };
     return this.parts.editor.edit(`rule ${name} changed`, keep, caution, ({ config }) => {
