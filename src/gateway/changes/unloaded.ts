@@ -3,6 +3,7 @@
 
 import { PHRASES } from '../../core/base/text/phrases.ts';
 import { same } from '../config/keep.ts';
+import type { DiskSnapshot } from '../config/snapshot.ts';
 import { overridesOf } from '../edits/edits.ts';
 import { type LoadKept, reasonOf } from '../edits/kept.ts';
 import type { Proposal, Proposing } from './proposals.ts';
@@ -26,6 +27,24 @@ export function unloadedEdits(
     if (keeps === undefined || !isValid(() => load(set, current.revision.pendingText))) return [PHRASES.unloadedErrors];
     throw new Error(`it does not fit the edits of the files that are not loaded yet: ${reasonOf(error)}`);
   }
+}
+
+/** The last answer of unloadedNow() for a revision, and the files that it was made from. */
+const answers = new WeakMap<object, { readonly warnings: string[]; readonly disk: DiskSnapshot | undefined }>();
+
+/** The warning for a page that keeps asking. A load with many rules stops traffic, so only changed files are loaded. */
+export function unloadedNow(current: Proposing, load: LoadKept): string[] {
+  const last = answers.get(current.revision);
+  if (last?.disk?.isCurrent() === true) return last.warnings;
+  let disk: DiskSnapshot | undefined;
+  const noting: LoadKept = (set, kept) => {
+    const loaded = load(set, kept);
+    disk = loaded.snapshot;
+    return loaded;
+  };
+  const warnings = unloadedEdits(current, noting, { next: current.revision, paths: [] });
+  answers.set(current.revision, { warnings, disk });
+  return warnings;
 }
 
 function isValid(load: () => unknown): boolean {

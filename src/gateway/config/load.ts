@@ -512,8 +512,9 @@ class Reader implements IncludeSource {
   }
 
   private read(path: string): Buffer {
-    const bytes = this.snapshot.once(path, () => readBounded(path, this.bytesLeft));
-    if (bytes === null || bytes.length > this.bytesLeft) throw tooLarge(this.show(path));
+    const { bytesLeft } = this;
+    const bytes = this.snapshot.once(path, () => readBounded(path, bytesLeft));
+    if (bytes === null || bytes.length > bytesLeft) throw tooLarge(this.show(path));
     this.bytesLeft -= bytes.length;
     this.files.push(path);
     return bytes;

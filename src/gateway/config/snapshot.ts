@@ -1,9 +1,20 @@
 // What one load of the configuration has found on the disk. A later load that is given it finds the same, whatever has
 // become of the files, so other kept changes can be laid over the configuration in force.
 import { basename, dirname } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
+
+type ReadOutcome = { readonly value: unknown } | { readonly error: unknown };
+
+function outcomeOf(read: () => unknown): ReadOutcome {
+  try {
+    return { value: read() };
+  } catch (error) {
+    return { error };
+  }
+}
 
 export class DiskSnapshot {
-  private readonly outcomes = new Map<string, { readonly value: unknown } | { readonly error: unknown }>();
+  private readonly reads = new Map<string, { readonly read: () => unknown; readonly outcome: ReadOutcome }>();
   private readonly derived = new Map<string, WeakRef<object>>();
 
   /** Calls `make`, which depends only on these files and on `key`, unless its last result is still in use. */
@@ -16,15 +27,15 @@ export class DiskSnapshot {
 
   /** Calls `read` once for each key, and from then on returns or throws what it did. */
   once<T>(key: string, read: () => T): T {
-    let outcome = this.outcomes.get(key);
-    try {
-      outcome ??= { value: read() };
-    } catch (error) {
-      outcome = { error };
-    }
-    this.outcomes.set(key, outcome);
+    const { outcome } = this.reads.get(key) ?? { outcome: outcomeOf(read) };
+    this.reads.set(key, { read, outcome });
     if ('error' in outcome) throw outcome.error;
     return outcome.value as T;
+  }
+
+  /** Whether a new load would find the same on the disk. */
+  isCurrent(): boolean {
+    return [...this.reads.values()].every(({ read, outcome }) => isDeepStrictEqual(outcomeOf(read), outcome));
   }
 }
 

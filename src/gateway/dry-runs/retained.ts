@@ -31,8 +31,9 @@ export async function withheldValues(
   const gone = config.listeners.filter(({ name }) => !next.listeners.some((one) => one.name === name));
   const topics: string[] = [];
   const sources = new Set<string>();
-  for (const [i, message] of [...parts.broker().retained('#')].entries()) {
-    if (i % SLICE === SLICE - 1) await setImmediate();
+  let count = 0;
+  for (const message of parts.broker().retained('#')) {
+    if (++count % SLICE === 0) await setImmediate();
     const { origin } = message;
     if (origin.kind === 'server' || origin.kind === 'api') continue;
     const identity = publisherOf(origin, access.absentees);

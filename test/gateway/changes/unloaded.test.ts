@@ -1,7 +1,8 @@
 // A request that names keys applies none of the edits that wait in the files, and says that there are some.
 import { mkdirSync } from 'node:fs';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { PHRASES } from '../../../src/core/base/text/phrases.ts';
+import { DiskSnapshot } from '../../../src/gateway/config/snapshot.ts';
 import { createGateway } from '../../../src/tools/library/library.ts';
 import { freePort } from '../../harness/port.ts';
 import { Site } from '../site.ts';
@@ -53,6 +54,34 @@ test.each([
     expect(done.data.new_warnings, where).toEqual([warning]);
     expect([site.config.mqtt.maxQos, site.config.rules.find(({ name }) => name === 'own')?.to]).toEqual([2, 'b']);
   }
+});
+
+test('a page that keeps asking sees every edit, and causes a load only after one', async () => {
+  const { site, call, post } = await given();
+  const loads = vi.spyOn(DiskSnapshot.prototype, 'once');
+  onTestFinished(() => loads.mockRestore());
+  const ask = async () => (await call('GET', '/config/files')).data.warnings;
+  mkdirSync(`${site.folder}/tidegate.d`, { mode: 0o700, recursive: true });
+  await post('/config?keep=true', LEVEL);
+  const edits = [
+    ['site.conf', BASE, []],
+    ['site.conf', EDITED, [PHRASES.unloadedEdits]],
+    ['site.conf', BASE, []],
+    ['tidegate.d/10-new.conf', 'mqtt.max_qos = 1', [PHRASES.unloadedEdits]],
+    ['tidegate.d/10-new.conf', 'mqtt.max_qos = 2', []],
+    ['tidegate.d/10-new.conf', 'mqtt.max_qos = 0', [PHRASES.unloadedEdits]],
+  ] as const;
+  for (const [file, text, warnings] of edits) {
+    site.write(file, text);
+    loads.mockClear();
+    expect([await ask(), loads.mock.calls.length > 0], text).toEqual([warnings, true]);
+    loads.mockClear();
+    expect([await ask(), loads.mock.calls.length], text).toEqual([warnings, 0]);
+  }
+  await post('/reload');
+  expect(await ask()).toEqual([]);
+  site.write('site.conf', `${BASE}mqtt {`);
+  expect(await ask()).toEqual([PHRASES.unloadedErrors]);
 });
 
 test('a reload applies the edit, and later requests keep it and give no warning', async () => {
