@@ -26,6 +26,7 @@ import { withGateway } from './sample-gateway.ts';
 const LABELS: Readonly<Record<string, readonly string[]>> = {
   [BRIDGE_METRICS.dropped.name]: ['bridge', 'type', 'rule', 'reason'],
   [BRIDGE_METRICS.refused.name]: ['bridge', 'type', 'reason'],
+  [BRIDGE_METRICS.replies.name]: ['bridge', 'type', 'kind'],
   [PROXY_METRICS.closed.name]: ['proxy', 'reason'],
   [PROXY_METRICS.datagramsDropped.name]: ['proxy', 'reason'],
   [PROXY_METRICS.connack.name]: ['proxy', 'code'],

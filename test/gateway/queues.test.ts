@@ -235,6 +235,15 @@ test('dead letters are shown with their reason, and arrive when they are retried
   expect(g.metric('dead_letters', 'webhook')).toBe(0);
 });
 
+test('a retry of messages that the rule of a table could not read is no failure', async () => {
+  const folder = newFolder();
+  const g = await start(`${stored(folder)}tables.t.path = "${folder}/rows.db"
+    rules.r { from = "d/#", set { v = "payload.v" }, to_table = t }`);
+  await g.publish(['{"v":']);
+  await expect.poll(() => g.metric('dead_letters', 'table:t')).toBe(1);
+  expect(await g.ctl('queue', 'retry', 'table:t')).toBe('0 moved, 1 left; the rule could not read 1\n');
+});
+
 test('an MQTT bridge sends its retried dead letters under their remote topic', async () => {
   const deny = 'auth.acl.rules = [ { permit = deny, username = "#", action = publish, topics = [ "site/d/1" ] } ]';
   const central = await start(`auth.no_match = allow\n${deny}`);

@@ -30,6 +30,8 @@ export interface QueueMove {
   readonly moved: number;
   readonly left: number;
   readonly running: boolean;
+  /** Those of `left` that a table's rule could not read; absent if there are none. */
+  readonly unreadable?: number;
 }
 
 /** Actions return a text that says why they are refused. */

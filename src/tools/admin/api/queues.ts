@@ -93,7 +93,7 @@ export type QueuedMessageJson = TypeOf<typeof QUEUED>;
 
 /** `kept`: the messages in flight, which stay; absent if there are none. */
 const PURGED = v.object({ purged: INT, kept: v.optional(INT) });
-const MOVED = component('QueueMove', v.object({ moved: INT, left: INT, running: FLAG }));
+const MOVED = component('QueueMove', v.object({ moved: INT, left: INT, running: FLAG, unreadable: v.optional(INT) }));
 
 function queueRow(control: QueueControl, queue: Queue): QueueJson {
   const view = control.view(queue);

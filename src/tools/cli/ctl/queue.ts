@@ -77,11 +77,11 @@ function sayPurged(work: Work, name: string, { data }: ReplyOf<'DELETE /queues/{
 
 /** Fails if the target had no room for any. */
 function sayMoved(work: Work, { data }: ReplyOf<'POST /queues/{name}/move'>): void {
-  const { moved, left, running } = data;
-  if (moved === 0 && left > 0 && running !== true)
+  const { moved, left, running, unreadable = 0 } = data;
+  if (moved === 0 && left > unreadable && running !== true)
     throw new GatewayError('CLI-FAILED', 'nothing was moved: the queue that would take the messages is full');
   const rest = running === true ? `, ${left} follow in the background` : left > 0 ? `, ${left} left` : '';
-  say(work, data, `${moved} moved${rest}\n`);
+  say(work, data, `${moved} moved${rest}${unreadable > 0 ? `; the rule could not read ${unreadable}` : ''}\n`);
 }
 
 /** Adds the subcommands of `queue`. */
