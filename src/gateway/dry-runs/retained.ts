@@ -7,7 +7,7 @@ import { abandon } from '../../core/auth/verdict.ts';
 import { partyOf } from '../../core/base/drops.ts';
 import { phrase } from '../../core/base/text/phrases.ts';
 import { publisherOf } from '../../core/broker/session/origin.ts';
-import type { Message } from '../../core/mqtt/message.ts';
+import type { Message, Origin } from '../../core/mqtt/message.ts';
 import type { Config } from '../config/config.ts';
 import { localAuthorizer } from '../logins/preview.ts';
 import { namesOf, series } from './list.ts';
@@ -31,12 +31,14 @@ export async function withheldValues(
   const gone = config.listeners.filter(({ name }) => !next.listeners.some((one) => one.name === name));
   const topics: string[] = [];
   const sources = new Set<string>();
+  const identities = new Map<Origin, Identity>();
   let count = 0;
   for (const message of parts.broker().retained('#')) {
     if (++count % SLICE === 0) await setImmediate();
     const { origin } = message;
     if (origin.kind === 'server' || origin.kind === 'api') continue;
-    const identity = publisherOf(origin, access.absentees);
+    const identity = identities.get(origin) ?? publisherOf(origin, access.absentees);
+    identities.set(origin, identity);
     if (gone.some(({ name }) => name === identity.listener) || !deniedAfter(identity, message)) continue;
     if (config.auth.checkRetainSource && deniedBefore(identity, message)) continue;
     topics.push(message.topic);
