@@ -29,22 +29,26 @@ export function unloadedEdits(
   }
 }
 
-/** The last answer of unloadedNow() for a revision, and the files that it was made from. */
-const answers = new WeakMap<object, { readonly warnings: string[]; readonly disk: DiskSnapshot | undefined }>();
+/** An answer of lookAtFiles(), and what it was made from. */
+export interface FilesLook {
+  readonly warnings: string[];
+  readonly revision: Proposing['revision'];
+  /** Absent if the files are not valid. */
+  readonly disk?: DiskSnapshot;
+}
 
 /** The warning for a page that keeps asking. A load with many rules stops traffic, so only changed files are loaded. */
-export function unloadedNow(current: Proposing, load: LoadKept): string[] {
-  const last = answers.get(current.revision);
-  if (last?.disk?.isCurrent() === true) return last.warnings;
+export function lookAtFiles(current: Proposing, load: LoadKept, last: FilesLook | null): FilesLook {
+  const { revision } = current;
+  if (last?.revision === revision && last.disk?.isCurrent() === true) return last;
   let disk: DiskSnapshot | undefined;
   const noting: LoadKept = (set, kept) => {
     const loaded = load(set, kept);
     disk = loaded.snapshot;
     return loaded;
   };
-  const warnings = unloadedEdits(current, noting, { next: current.revision, paths: [] });
-  answers.set(current.revision, { warnings, disk });
-  return warnings;
+  const warnings = unloadedEdits(current, noting, { next: revision, paths: [] });
+  return { warnings, revision, disk };
 }
 
 function isValid(load: () => unknown): boolean {

@@ -589,7 +589,7 @@ test.each([{ order: 'topic' }, { affinity: 'topic' }] as const)(
   },
 );
 
-test('if all jobs of three topics fail for ten minutes while more keep coming, the queue keeps all but a few', async () => {
+test('if the jobs of three topics keep coming and failing for ten minutes, the queue keeps all but a few', async () => {
   await start({ ...SAYING, order: 'topic' });
   await answering(() => '!failed');
   for (let i = 0; i < 300; i++) await queue(`${'abc'[i % 3]}${i}`).then(() => passSeconds(2));
