@@ -110,6 +110,8 @@ describe.skipIf(PYTHON === undefined || process.platform !== 'linux')('with dist
     ['a result for bytes', 'return b"%d" % {b"\\0\\xff\\n": 1}[payload]', "printf 'sensor/a#\\0\\377\\n'", 0, ''],
     ['a job of 2 MB', 'return b"%d" % {2000000: 1}[len(payload)]', 'printf a/b#; head -c 2000000 /dev/zero', 0, ''],
     ['a mistake', 'return jsn', 'printf sensor/a#1', 1, 'NameError'],
+    ['the answer !failed', 'return b"!failed no model"', 'printf sensor/a#1', 1, 'with !failed no model'],
+    ['the answer !later', 'return b"!later no database"', 'printf sensor/a#1', 0, 'answered !later no database'],
     ['a crash', 'os._exit(1)', 'printf sensor/a#1', 1, 'the process has ended'],
     ['no job, and a mistake at its start', 'return (', '', 1, 'SyntaxError'],
     ['a job that cannot be made', 'return b""', 'exit 1', 1, 'trial-job has failed'],

@@ -11,7 +11,6 @@ state=/var/lib/tidegate-worker
 home=$workers/$name
 service=tidegate-worker@$name
 template=tidegate-worker@.service
-packaged=/usr/lib/systemd/system/$template
 
 # shown PROPERTY FOLDER_OF_A_PROCESS
 shown() {
@@ -36,36 +35,31 @@ exchange_folders() {
 }
 
 # Under the unit of release 4.0, the state belongs to the user of whichever process has started last.
-note_contested_state() {
+note_old_unit() {
   if grep -qsx StateDirectory=tidegate-worker "$units/$template"; then
+    touch "$home/switch/had-old-unit"
+  fi
+}
+
+# Only lasts once systemd has read the new unit. A state that belongs to the user of all processes stays as it is.
+share_contested_state() {
+  if [ -e "$home/switch/had-old-unit" ]; then
     for folder in "$workers"/*; do
-      if [ "$(shown User "$folder")" != tidegate-worker ]; then
-        touch "$home/switch/contested"
+      user=$(shown User "$folder")
+      if [ "${user:-root}" != "$(stat -c %U "$state")" ]; then
+        chmod -R g+rwX "$state"
+        chown -R tidegate-worker: "$state"
+        return
       fi
     done
   fi
 }
 
-# Only lasts once systemd has read the new unit.
-share_contested_state() {
-  if [ -e "$home/switch/contested" ]; then
-    chown -R tidegate-worker: "$state"
-    chmod -R g+rwX "$state"
-  fi
-}
-
-# A copy in /etc would hide the later versions of the package's unit, so there is one only if it differs.
+# With a copy in /etc, the processes outlast a removal of the package.
 install_template() {
-  target=$packaged
-  if cmp -s "$home/switch/$template" "$packaged"; then
-    rm -f "$units/$template"
-  else
-    target=$units/$template
-    install -m 0644 "$home/switch/$template" "$target.new"
-    sync
-    mv "$target.new" "$target"
-  fi
-  find "$units" -type l -path '*.wants/tidegate-worker@*' -exec ln -sfT "$target" {} \;
+  install -m 0644 "$home/switch/$template" "$units/$template.new"
+  sync
+  mv "$units/$template.new" "$units/$template"
 }
 
 install_settings() {
@@ -76,12 +70,25 @@ install_settings() {
   fi
 }
 
+# state_paths FOLDER_OF_A_PROCESS prints its STATE_DIRECTORY as if the shared state were a StateDirectory too. The order
+# depends on the version of systemd, and a process may empty the list, so systemd reads it from a unit that never runs.
+state_paths() {
+  probe=tidegate-worker-states@${1##*/}.service
+  {
+    printf '[Service]\nStateDirectory=tidegate-worker\n'
+    systemctl cat "tidegate-worker@${1##*/}"
+  } >"/run/systemd/system/$probe"
+  systemctl daemon-reload
+  systemctl show --value -p StateDirectory "$probe" | sed -E 's#[^ ]+#/var/lib/&#g; y/ /:/'
+  rm "/run/systemd/system/$probe"
+}
+
 # The template's STATE_DIRECTORY would replace the one that systemd sets for a process with its own StateDirectory.
 name_own_states() {
   for folder in "$workers"/*; do
     file=$units/tidegate-worker@${folder##*/}.service.d/00-default.conf
-    paths=$(shown StateDirectory "$folder" | sed -E 's#[^ ]+#/var/lib/&#g; y/ /:/')
-    if [ -n "$paths" ]; then
+    if [ -n "$(shown StateDirectory "$folder")" ]; then
+      paths=$(state_paths "$folder")
       printf '[Service]\nEnvironment=STATE_DIRECTORY=%s\n' "$paths" | install -D -m 0644 /dev/stdin "$file"
     else
       rm -f "$file"
@@ -95,7 +102,7 @@ if [ -e "$home/incoming" ]; then
   stop_service
   exchange_folders
 fi
-note_contested_state
+note_old_unit
 install_template
 install_settings
 systemctl daemon-reload

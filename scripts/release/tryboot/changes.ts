@@ -261,7 +261,8 @@ async function boxWithoutSite(): Promise<void> {
     await box.run(`keep_readings ${address}`);
   for (const step of ['need_network', 'run_no_hook', 'share_state', 'own_folders', 'save_on_windows', 'try_large_job'])
     await box.run(step);
-  await box.run('interrupt_updates');
+  for (const step of ['judge_answers', 'lack_namespaces', 'use_npm_package', 'keep_own_group', 'interrupt_updates'])
+    await box.run(step);
   // The last rename before the cut, the version asked for, and the current and the previous one after the boot.
   for (const cut of ['incoming 5 5 4', 'previous 6 6 5', 'current 7 7 6', 'previous back 6 7']) {
     const [folder, asked, current, previous] = cut.split(' ');
@@ -273,6 +274,7 @@ async function boxWithoutSite(): Promise<void> {
   await box.run('rescue_old_switch 7 6');
   await box.run('reinstall_package');
   await box.run('check_controller');
+  await box.run('keep_sole_owner');
   await box.cutPower();
 }
 

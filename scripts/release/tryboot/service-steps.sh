@@ -18,7 +18,7 @@ check_controller() {
   soon is_controlled
   say "ok: the controller sets the battery"
   holds "it is listed" "$(tidegate-worker --list | tr -s ' ')" 'controller active (running) 0'
-  expect "its unit is the package's" "$(realpath "$(shown FragmentPath $user@controller)")" "/usr/lib/systemd/system/$user@.service"
+  expect "its unit is the package's" "$(cksum <"$(shown FragmentPath $user@controller)")" "$(cksum </usr/lib/systemd/system/$user@.service)"
   refuses "the command alone installs nothing" usage tidegate-worker
 }
 
@@ -52,6 +52,60 @@ need_network() {
   refuses "a process that ends without the network is refused" 'no network' tidegate-worker needy /srv/needy
   put needy --force
   drop needy
+}
+
+# answering NAME ANSWER [LINE OF service.ini...] is a worker with a trial-job.
+answering() {
+  folder "$1" 'PATH=/usr/lib/tidegate/bin:$PATH; exec node worker.mjs "$1"' "${@:3}"
+  echo 'printf a#1' >"/srv/$1/trial-job"
+  printf '%s\n' "import { dial } from 'tidegate/nng';" "await (await dial('rep0', process.argv[2])).serve(() => '$2');" >"/srv/$1/worker.mjs"
+}
+
+judge_answers() {
+  answering judged '!failed no model'
+  refuses "a version that answers !failed is refused" '!failed no model' tidegate-worker judged /srv/judged
+  answering judged '!later no database'
+  holds "one that answers !later is installed, and its answer shown" "$(put judged 2>&1)" '!later no database'
+  drop judged
+}
+
+# The drop-in does what systemd does where it cannot make a network namespace.
+lack_namespaces() {
+  local settings=/run/systemd/system/$user-trial@.service.d
+  mkdir $settings
+  printf '[Service]\nPrivateNetwork=false\n' >$settings/none.conf
+  answering near 1
+  put near
+  say "ok: without a namespace, a worker on ipc passes its trial"
+  answering near '!failed no model'
+  refuses "and a bad one fails it" '!failed no model' tidegate-worker near /srv/near
+  keep_readings tcp://127.0.0.1:9900
+  answering near 1
+  echo RestrictAddressFamilies= >>$settings/none.conf
+  refuses "no trial runs if nothing keeps it off the network" 'off the network' tidegate-worker near /srv/near
+  sed -i 's#tcp://127.0.0.1:9900#abstract://far#' $etc/tidegate.d/far.conf
+  refuses "or from an abstract address" 'from abstract://' tidegate-worker near /srv/near
+  rm -r $settings $etc/tidegate.d/far.conf
+  tidegate ctl reload >/dev/null
+  drop near
+}
+
+# The files lie as `npm install --global` leaves them.
+use_npm_package() {
+  local package=/usr/local/lib/node_modules/tidegate
+  mkdir -p ${package%/*}
+  mv /usr/lib/tidegate $package
+  sed -i '1i #!/usr/bin/env node' $package/dist/main.js
+  chmod +x $package/dist/main.js
+  ln -s $package/bin/node /usr/local/bin/node
+  ln -s $package/dist/main.js /usr/local/bin/tidegate
+  answering npm 1
+  sh /usr/share/doc/tidegate/examples/site/install-worker.sh npm /srv/npm || failed "a worker beside the npm package"
+  say "ok: a JavaScript worker finds the npm package"
+  drop npm
+  rm /usr/local/bin/{node,tidegate}
+  mv $package /usr/lib/tidegate
+  hash -r
 }
 
 run_no_hook() {
@@ -132,13 +186,30 @@ check_shared() {
   drop plain
 }
 
+# guarded NAME is a process of that user. It reads a file that only the user's own group may read, and writes its state.
+guarded() {
+  id "$1" &>/dev/null || useradd --user-group "$1"
+  install -m 0040 -o nobody -g "$1" /dev/null "/etc/only-$1"
+  folder "$1" "while cat /etc/only-$1 && echo >>$state/$1; do sleep 0.2; done" "User=$1"
+}
+
+keep_own_group() {
+  local name
+  for name in pi root; do
+    guarded $name
+    put $name
+    say "ok: User=$name has its own group and the state"
+    drop $name
+  done
+}
+
 own_folders() {
   local kinds=(State Runtime Cache Logs)
   folder own 'exec sleep infinity' RuntimeDirectory=empty
   put own
   expect "the trial's end leaves the real process its folder" "$(stat -c %U /run/empty)" $user
   folder own 'set -e; for d in $STATE_DIRECTORY $RUNTIME_DIRECTORY $CACHE_DIRECTORY $LOGS_DIRECTORY /var/lib/own; do echo start >>$d/f; done
-exec sleep infinity' "${kinds[@]/%/Directory=own}"
+exec sleep infinity' StateDirectory= "${kinds[@]/%/Directory=own}"
   put own
   put own
   expect "only the real starts have written to a process's own folders" "$(cat /var/{lib,cache,log}/own/f /run/own/f | wc -l)" 9
@@ -148,17 +219,24 @@ exec sleep infinity' "${kinds[@]/%/Directory=own}"
 }
 
 save_on_windows() {
+  local said
   mkdir -p /srv/windows
   printf '\xef\xbb\xbfecho "[$1] [$WORD]" >$STATE_DIRECTORY/windows\r\nexec sleep infinity\r\n' >/srv/windows/run
   printf '\xef\xbb\xbfEnvironment=WORD=read\r\n' >/srv/windows/service.ini
   holds "a missing bridge is named" "$(put windows)" 'No bridge listens'
   expect "files from Windows work, even without a heading" "$(cat $state/windows)" '[ipc:///run/tidegate/windows.ipc] [read]'
   printf '[Service]\nPrivateDevice=false\n' >/srv/windows/service.ini
-  refuses "a misspelt key is named" 'service.ini:2: Unknown key' tidegate-worker windows /srv/windows
-  printf '[Service]\nPrivateDevices=flase\n' >/srv/windows/service.ini
-  refuses "so is a misspelt value" 'service.ini:2: Failed to parse' tidegate-worker windows /srv/windows
+  said=$(tidegate-worker windows /srv/windows 2>&1) || failed "a misspelt key: $said"
+  holds "a misspelt key is named, and the folder installed" "$said" 'service.ini:2: Unknown key'
+  printf '%s\n' '[Service]' PrivateDevices=flase 'RestrictAddressFamilies=AF_INET AF_INET6  # for Modbus' \
+    After=network-online.target StartLimitIntervalSec=0 >/srv/windows/service.ini
+  said=$(tidegate-worker windows /srv/windows 2>&1) || failed "lines that systemd ignores: $said"
+  holds "so is a misspelt value" "$said" 'service.ini:2: Failed to parse'
+  expect "and each other line that systemd ignores" "$(grep -o '^service.ini:[0-9]*' <<<"$said" | uniq | wc -l)" 4
+  echo true >/srv/windows/run
+  refuses "such a folder still has its trial" 'has ended' tidegate-worker windows /srv/windows
   printf '\xff\xfe[\0' >/srv/windows/service.ini
-  refuses "and UTF-16" UTF-16 tidegate-worker windows /srv/windows
+  refuses "UTF-16 is named" UTF-16 tidegate-worker windows /srv/windows
   drop windows
 }
 
@@ -173,10 +251,12 @@ try_large_job() {
 }
 
 reinstall_package() {
+  local pid
+  pid=$(shown MainPID $user@controller)
   dpkg --remove tidegate >/dev/null
-  expect "a removal stops the processes" "$(shown MainPID $user@controller)" 0
+  expect "a removal leaves a process its unit" "$(shown LoadState $user@controller)" loaded
   install_package
-  expect "an installation starts them again" "$(shown ActiveState $user@controller)" active
+  expect "and it runs through the removal and the installation" "$(shown MainPID $user@controller)" "$pid"
 }
 
 purge_unused() {
@@ -185,7 +265,7 @@ purge_unused() {
   expect "a purge removes accounts that own nothing" "$(grep tidegate /etc/passwd /etc/group || true)" ""
 }
 
-# A site of 4.0.0, with its worker, a process of root and an ordinary one.
+# A site of 4.0.0, with its worker, a process of root, an ordinary one, and one with a state of its own.
 install_site_400() {
   dpkg -i /opt/4.0.0.deb >/dev/null || failed "the install of 4.0.0"
   fetch_folder
@@ -198,8 +278,25 @@ install_site_400() {
   folder plain 'while echo plain >>"$STATE_DIRECTORY/plain"; do sleep 0.2; done'
   folder gpio 'while echo root >>"$STATE_DIRECTORY/gpio"; do sleep 0.2; done' User=root Group=$user
   sh /srv/old/install-worker.sh --force plain /srv/plain
+  folder own 'echo "$STATE_DIRECTORY" | tee /var/lib/own/paths; exec sleep infinity' 'StateDirectory=own zone'
+  sh /srv/old/install-worker.sh --force own /srv/own
+  cp /var/lib/own/paths /srv/paths-400
   # The two now take the state from each other, and end by turns.
   sh /srv/old/install-worker.sh --force gpio /srv/gpio || true
+}
+
+# The only process of a box has User=root, and the unit of 4.0.0.
+keep_sole_owner() {
+  dpkg --fsys-tarfile /opt/4.0.0.deb | tar -xO ./usr/share/doc/tidegate/examples/site/$user@.service >/etc/systemd/system/$user@.service
+  drop controller
+  guarded root
+  cp -r /srv/root /tmp/current && install -d /opt/site/workers/root && mv /tmp/current /opt/site/workers/root
+  install -D -m 0644 /srv/root/service.ini /etc/systemd/system/$user@root.service.d/00-folder.conf
+  systemctl daemon-reload
+  systemctl start $user@root
+  soon test -O $state/root -a -O $state
+  put root
+  expect "the only user keeps its state" "$(stat -c %U $state $state/root | xargs)" "root root"
 }
 
 upgrade_site() {
@@ -211,8 +308,14 @@ upgrade_site() {
 
 update_site() {
   tidegate-worker site /srv/site/worker || failed "the update of a worker of 4.0.0"
-  expect "the package's unit has taken over" "$(find /etc/systemd/system -name "$user@.service" -o -name 'tidegate*' -xtype l)" ""
+  expect "the package's unit has taken over" "$(cksum <"$(shown FragmentPath $worker)")" "$(cksum </usr/lib/systemd/system/$user@.service)"
   check_shared
+  rm /var/lib/own/paths
+  systemctl restart $user@own
+  soon test -s /var/lib/own/paths
+  expect "STATE_DIRECTORY is $(cat /srv/paths-400), as under 4.0.0" "$(cat /var/lib/own/paths)" "$(cat /srv/paths-400)"
+  expect "also in the trial" "$(put own 2>&1 | grep ^/var/lib)" "$(cat /srv/paths-400)"
+  drop own
 }
 
 return_site() {
