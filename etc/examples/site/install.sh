@@ -78,7 +78,7 @@ add_users() {
 make_folders() {
   install -d -m 2750 -o tidegate -g tidegate-readings /var/lib/tidegate-readings
   install -d -m 0700 -o tidegate -g tidegate "$etc/tidegate.d"
-  install -d -m 0770 -o tidegate-worker -g tidegate-worker /var/lib/tidegate-worker
+  install -d -m 0750 -o tidegate-worker -g tidegate-worker /var/lib/tidegate-worker
   install -D -m 0644 -t /opt/site/current backup.sh
   # Relative paths begin in $etc, where the service cannot write.
   ln -sfT /var/lib/tidegate "$etc/data"

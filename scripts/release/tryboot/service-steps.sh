@@ -172,9 +172,11 @@ rescue_old_switch() {
 
 share_state() {
   folder plain 'while echo plain >>"$STATE_DIRECTORY/plain"; do sleep 0.2; done'
-  folder gpio 'while echo root >>"$STATE_DIRECTORY/gpio"; do sleep 0.2; done' User=root
+  folder gpio 'exec sleep infinity' User=root
   put plain --force
-  put gpio
+  holds "two users of one state are named" "$(put gpio 2>&1)" 'the users root tidegate-worker take'
+  folder gpio 'while echo root >>"$STATE_DIRECTORY/gpio"; do sleep 0.2; done' User=root StateDirectory= StateDirectory=gpio
+  expect "a state of its own ends that" "$(put gpio 2>&1 | grep -c 'from each other')" 0
   check_shared
 }
 
@@ -276,13 +278,12 @@ install_site_400() {
   echo '# of 4.0.0' >>/srv/old/worker/worker.py
   sh /srv/old/install-worker.sh || failed "install-worker.sh of 4.0.0"
   folder plain 'while echo plain >>"$STATE_DIRECTORY/plain"; do sleep 0.2; done'
-  folder gpio 'while echo root >>"$STATE_DIRECTORY/gpio"; do sleep 0.2; done' User=root Group=$user
+  folder gpio 'while echo root >>"$STATE_DIRECTORY/gpio"; do sleep 0.2; done' User=root Group=$user StateDirectory= StateDirectory=gpio
   sh /srv/old/install-worker.sh --force plain /srv/plain
   folder own 'echo "$STATE_DIRECTORY" | tee /var/lib/own/paths; exec sleep infinity' 'StateDirectory=own zone'
   sh /srv/old/install-worker.sh --force own /srv/own
   cp /var/lib/own/paths /srv/paths-400
-  # The two now take the state from each other, and end by turns.
-  sh /srv/old/install-worker.sh --force gpio /srv/gpio || true
+  sh /srv/old/install-worker.sh --force gpio /srv/gpio
 }
 
 # The only process of a box has User=root, and the unit of 4.0.0.
