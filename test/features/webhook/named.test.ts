@@ -67,5 +67,7 @@ test('a rule may name a webhook that is switched off, as in a file', async () =>
   const site = new Site();
   onTestFinished(() => site.remove());
   await site.start(`listeners.tcp.bind = "127.0.0.1:0", http_server.port = 0, ${CHAT}, webhooks.chat.enable = false`);
-  expect(await site.call('PUT', '/rules/new', { from: 'b', to_webhook: 'chat' })).toMatchObject({ code: 0 });
+  const answer = await site.call('PUT', '/rules/new', { from: 'b', to_webhook: 'chat' });
+  expect(answer).toMatchObject({ code: 0 });
+  expect(JSON.stringify(answer)).not.toContain('no webhook');
 });

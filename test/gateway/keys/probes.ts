@@ -445,7 +445,7 @@ const rules: Probe = {
     to: ['dd/out/1', 'dd/out/2'],
     fallback_topic: ['', 'dd/out/none'],
     to_nng: ['', 'x'],
-    to_webhook: [],
+    to_webhook: [true, false],
     lenient: [],
     qos: [0, 1],
     retain: [],

@@ -183,16 +183,17 @@ export class RulesControl implements RuleControl, Part {
       if (table === undefined) problems.push({ key: 'to_table', text: 'there is no such table' });
       if (spread !== null) problems.push({ key: 'set', text: spread });
     }
-    const { tree } = this.parts.editor.loaded;
-    if (enable && typeof toWebhook === 'string' && valueAt(tree, ['webhooks', toWebhook]) === undefined)
+    // As in a file, a rule may name a webhook that is switched off.
+    const written = this.parts.editor.loaded.tree.webhooks;
+    const webhooks = Object.keys(isTree(written) ? written : {}).map((one) => ({ name: one }));
+    if (enable && typeof toWebhook === 'string' && !webhooks.some((one) => one.name === toWebhook))
       problems.push({ key: 'to_webhook', text: 'there is no such webhook' });
     if (problems.length > 0) return { ...wrong(problems), why: 'invalid' };
     return this.parts.editor.edit(`rule ${name} changed`, keep, caution, ({ config }) => {
-      const ends = looseEnds(
-        read.value,
-        (type, own) => config.bridges.nng[type].some((one) => one.name === own),
-        config,
-      );
+      const ends = looseEnds(read.value, (type, own) => config.bridges.nng[type].some((one) => one.name === own), {
+        webhook: config.webhook,
+        webhooks,
+      });
       return {
         edit: editOf(name, { ...read, node: null }),
         plan: (kept, load) => planRule(['rules', name], read, kept, load),
