@@ -22,9 +22,10 @@ export interface RouteLook {
 export const ACTS = [
   /^(start|init|passwd|pub|sub|bench|nng \w+|sites forget|store import)$/,
   /^ctl (kick|confirm|revert|cluster hand-over|sparkplug rebirth|user \w+|recording (replay|stop))$/,
-  /^ctl (queue (purge|retry|move|delete)|rule forget)$/,
+  /^ctl (queue (purge|retry|move|delete)|rule forget|webhook test)$/,
   /^ctl mqtt (import|\w+ (set|password|enable|disable|remove|add))$/,
   /^POST \/(cluster\/handover|mqtt\/publish(_batch)?|reload\/(confirm|revert)|recording\/(replays|play)|logout)$/,
+  /^POST \/test_webhook$/,
   /^POST \/(queues\/.*|sparkplug\/nodes\/.*|mqtt\/dynamic_security\/commands|proxy\/upstreams\/.*)$/,
   /^(PUT|DELETE) \/(clients|queues|retained|delayed|recording|users)\//,
   /^(PUT|DELETE) \/mqtt\/(users|groups|roles|default_access|dynamic_security)/,
