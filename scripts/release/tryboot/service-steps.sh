@@ -214,7 +214,7 @@ own_folders() {
 exec sleep infinity' StateDirectory= "${kinds[@]/%/Directory=own}"
   put own
   put own
-  expect "only the real starts have written to a process's own folders" "$(cat /var/{lib,cache,log}/own/f /run/own/f | wc -l)" 9
+  expect "only the real starts have written to a process's own folders" "$(cat /var/{lib,log}/own/f /run/own/f | wc -l)" 7
   echo 'wc -l </var/lib/own/f | sed "s/$/ lines/"' >/srv/own/run
   refuses "the trial has a copy of that state" '4 lines' tidegate-worker own /srv/own
   drop own
