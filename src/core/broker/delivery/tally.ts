@@ -39,9 +39,9 @@ export class Tally implements QueueAccount, DeliveryBooks {
   private readonly stats: DeliveryStats;
   private readonly owner: OutboxOwner;
   private readonly drops: Drops;
-  /** The session's name in reports of drops. */
   /** max_session_expiry has ended its session. */
   isEndedByLimit = false;
+  /** The session's name in reports of drops. */
   private party: string | null = null;
   /** The ongoing condition that has already been reported. */
   private troubled: Trouble | null = null;
