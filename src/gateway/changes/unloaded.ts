@@ -1,6 +1,7 @@
 // What a request that names keys has to know of the edits that a person has made in the files since they were last
 // loaded. The request applies none of those edits (proposals.ts). Changes and writes nothing.
 
+import { orNull } from '../../core/base/errors.ts';
 import { PHRASES } from '../../core/base/text/phrases.ts';
 import { same } from '../config/keep.ts';
 import type { DiskSnapshot } from '../config/snapshot.ts';
@@ -24,7 +25,8 @@ export function unloadedEdits(
     const isSame = same(load(set, next.pendingText).tree, current.loadApplied(set, next.pendingText).tree);
     return isSame ? [] : [PHRASES.unloadedEdits];
   } catch (error) {
-    if (keeps === undefined || !isValid(() => load(set, current.revision.pendingText))) return [PHRASES.unloadedErrors];
+    if (keeps === undefined || orNull(() => load(set, current.revision.pendingText)) === null)
+      return [PHRASES.unloadedErrors];
     throw new Error(`it does not fit the edits of the files that are not loaded yet: ${reasonOf(error)}`);
   }
 }
@@ -49,13 +51,4 @@ export function lookAtFiles(current: Proposing, load: LoadKept, last: FilesLook 
   };
   const warnings = unloadedEdits(current, noting, { next: revision, paths: [] });
   return { warnings, revision, disk };
-}
-
-function isValid(load: () => unknown): boolean {
-  try {
-    load();
-    return true;
-  } catch {
-    return false;
-  }
 }

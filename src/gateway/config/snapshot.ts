@@ -27,8 +27,9 @@ export class DiskSnapshot {
 
   /** Calls `read` once for each key, and from then on returns or throws what it did. */
   once<T>(key: string, read: () => T): T {
-    const { outcome } = this.reads.get(key) ?? { outcome: outcomeOf(read) };
-    this.reads.set(key, { read, outcome });
+    const first = this.reads.get(key) ?? { read, outcome: outcomeOf(read) };
+    this.reads.set(key, first);
+    const { outcome } = first;
     if ('error' in outcome) throw outcome.error;
     return outcome.value as T;
   }
