@@ -38,7 +38,7 @@ const QUANTITY: ConfigSchema = { type: ['string', 'number'] };
 /** By the type's name in the reference. Every other type is a choice of words and of these. */
 const TYPES: Readonly<Record<string, ConfigSchema>> = {
   'true | false': { type: 'boolean' },
-  'name, true, false': { anyOf: [TEXT, { type: 'boolean' }] },
+  'true | false | block name': { anyOf: [TEXT, { type: 'boolean' }] },
   'whole number': { type: 'integer' },
   number: { type: 'number' },
   text: TEXT,

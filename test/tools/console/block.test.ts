@@ -54,6 +54,8 @@ test('text gets the type of its key, and keys of another type of bridge are left
 
 test('choices and defaults are those of the schema and its presets', () => {
   expect(['pair', 'pub', 'push'].map((type) => nng(type).choices('preset').length)).toEqual([4, 2, 0]);
+  expect(new BlockSchema(configKeys(), 'rules.*.').choices('to_webhook')).toEqual([]);
+  expect(MQTT.choices('queue.overflow')).toEqual(['drop_oldest', 'drop_newest', 'block']);
   expect(nng('req').list('requests').defaultOf('timeout')).toBe('5s');
   expect(nng('pair').preset('neuron', 'forwards')).toEqual({ frame: 'payload', qos: '1' });
 });

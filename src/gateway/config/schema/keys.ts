@@ -115,7 +115,8 @@ export function parseFlag(text: string): boolean | undefined {
 /** A flag that is off by default, or the name of a block. */
 export function flagOrName(options: Common<boolean | string>): Key<boolean | string> {
   const parse = ({ text }: ScalarNode) => parseFlag(text) ?? (text || false);
-  return scalar<boolean | string, never>('a name, true, false', parse, { ...options, fallback: false });
+  const key = scalar<boolean | string, never>('a name, true, false', parse, { ...options, fallback: false });
+  return { ...key, doc: { ...key.doc, type: 'true | false | block name' } };
 }
 
 interface Range {

@@ -53,7 +53,7 @@ export class BlockSchema {
     if (key === 'preset')
       return Object.keys(this.presets).length === 0 ? [] : [NO_PRESET, ...Object.keys(this.presets)];
     const words = this.keys.get(key)?.type.split(' | ') ?? [];
-    return words.length > 1 ? words : [];
+    return words.length > 1 && !words.some((word) => word.includes(' ')) ? words : [];
   }
 
   /** The defaults of a preset, for the block or for the items of one of its lists. */
