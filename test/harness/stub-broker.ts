@@ -32,6 +32,8 @@ export class StubBroker implements Pick<Broker, 'attach'> {
   readonly retained = new Map<string, Message>();
   /** If set, every QoS 1 and 2 publish of a local client is held until these are done. */
   holds: Hold[] | null = null;
+  /** If set, the store is making room until it resolves. */
+  lag: Promise<void> | null = null;
   readonly subscriptions: LocalSubscription[] = [];
   private readonly conditions = new Conditions();
 
@@ -79,6 +81,7 @@ export class StubBroker implements Pick<Broker, 'attach'> {
         return accepted(true, publication.held);
       },
       deniedTopic: () => null,
+      lag: () => this.lag,
       relieve: () => {},
       relieved: () => {},
       close: () => {

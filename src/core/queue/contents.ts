@@ -41,8 +41,6 @@ export interface StoredSum {
   bytes: number;
   /** The part of it in queues that are not `online`. */
   absentBytes: number;
-  /** The part of it in queues that have assured room, and spare room beyond that. */
-  openEndedBytes: number;
 }
 
 /** What the queues of a gateway share. */
@@ -345,7 +343,6 @@ export abstract class QueueContents implements LaneOwner {
     if (this.store === null || sum === undefined) return;
     sum.bytes += bytes;
     if (!this.online) sum.absentBytes += bytes;
-    if (this.capacity.limits.assured !== undefined) sum.openEndedBytes += bytes;
   }
 
   demand(lane: Lane): void {

@@ -26,6 +26,7 @@ const RULE: WorkOptions = {
   resultQos: 2,
   resultRetain: false,
 };
+const ASKING = { localTopic: 'ask', qos: 0 as const, timeoutMs: 5000, responseTopic: '', responseFilter: null };
 const TIMEOUT_MS = 60_000;
 
 let bench: BridgeBench;
@@ -102,6 +103,23 @@ test('a message leaves the queue with its reply, and a reply that is not empty i
   await one.reply('a');
   await one.reply('b', '');
   expect([bench.broker.published, queued()]).toMatchObject([[{ topic: 'result/a', payload: 'A', qos: 2 }], 0]);
+});
+test.each([
+  ['stay unread', [], ['A']],
+  ['are read if the bridge has requests too', [{ ...RULE, ...ASKING }], ['A', 'B']],
+])('while the store makes room, replies %s', async (_, requests, early) => {
+  await start({ requests });
+  await queue('a', 'b');
+  const one = await worker();
+  let hasRoom = () => {};
+  bench.broker.lag = new Promise((resolve) => (hasRoom = resolve));
+  await one.reply('a');
+  await one.reply('b');
+  expect(results()).toEqual(early);
+  bench.broker.lag = null;
+  hasRoom();
+  await settle();
+  expect(results()).toEqual(['A', 'B']);
 });
 test.each([
   ['any', ['bridged', 'a']],
