@@ -8,6 +8,7 @@ export const ADMIN_WORDS: Readonly<Record<string, string>> = {
   'times of day or duration': '时刻或时长',
   'map of texts': '文本映射',
   'block or text': '块或文本',
+  'true | false | block name': 'true | false | 块名称',
   keys: '键',
   'number/s, number/m or number/h': '数字/s、数字/m 或 数字/h',
   text: '文本',
