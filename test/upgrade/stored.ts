@@ -34,7 +34,7 @@ export const RELEASES = [
   'c3a1efee',
   '04f70c70',
   'fdfc5710',
-  'd024c85b',
+  '5646cdca',
 ] as const;
 /** Those that have priorities, dead letters, acknowledged work and PostgreSQL (backlog.ts). */
 export const WITH_BACKLOG = RELEASES.slice(2);
