@@ -46,6 +46,9 @@ interface Peer {
   start(): Promise<RemoteBroker>;
 }
 
+/** This file runs beside the heaviest ones, where RabbitMQ takes minutes to start. */
+const START_MS = 420_000;
+
 const PEERS: readonly Peer[] = [
   { name: 'our hub', installed: true, version: 5, hasQos2: true, start: () => testGateway(LISTENER) },
   {
@@ -63,7 +66,7 @@ const PEERS: readonly Peer[] = [
     start: () => Mosquitto.start(['allow_anonymous true']),
   },
   { name: 'nats', installed: hasNats(), version: 4, hasQos2: false, start: startNats },
-  { name: 'rabbitmq', installed: hasRabbitmq(), version: 4, hasQos2: false, start: startRabbitmq },
+  { name: 'rabbitmq', installed: hasRabbitmq(), version: 4, hasQos2: false, start: () => startRabbitmq(START_MS) },
   // `make peers` installs neither of these, so they take part only where they are found.
   ...[
     { name: 'activemq', installed: hasActivemq(), version: 4, hasQos2: false, start: startActivemq } as const,
@@ -131,7 +134,7 @@ for (const [column, { name, installed, version, hasQos2, start }] of PEERS.entri
     let remote: RemoteBroker;
     beforeAll(async () => {
       remote = await start();
-    });
+    }, START_MS + 20_000);
     afterAll(() => remote?.stop());
 
     test.each(['', 'proto_ver = 4'])(

@@ -33,6 +33,11 @@ export interface RemoteBroker {
 class Servers {
   readonly folder = tempFolder();
   private readonly children: ChildProcess[] = [];
+  private readonly startMs: number;
+
+  constructor(startMs = START_MS) {
+    this.startMs = startMs;
+  }
 
   /** Resolves when the output matches `ready`; if the program ends or hangs before that, stops all and rejects. */
   async run(command: string, args: readonly string[], ready: RegExp, env: NodeJS.ProcessEnv = {}): Promise<void> {
@@ -45,7 +50,7 @@ class Servers {
     let text = '';
     let timer: NodeJS.Timeout | undefined;
     await new Promise<void>((resolve, reject) => {
-      timer = setTimeout(() => reject(new Error(`${command} has not started in time: ${text}`)), START_MS);
+      timer = setTimeout(() => reject(new Error(`${command} has not started in time: ${text}`)), this.startMs);
       for (const stream of [child.stdout, child.stderr]) {
         stream.on('data', (chunk: Buffer) => {
           text = (text + chunk.toString()).slice(-20_000);
@@ -113,8 +118,8 @@ export async function startNanomq(): Promise<RemoteBroker> {
 }
 
 /** Anonymous clients are the user guest. */
-export async function startRabbitmq(): Promise<RemoteBroker> {
-  const servers = new Servers();
+export async function startRabbitmq(startMs = START_MS): Promise<RemoteBroker> {
+  const servers = new Servers(startMs);
   const [port, mapper, distribution] = [await freePort(), await freePort(), await freePort()];
   const file = (name: string, text = ''): string => {
     writeFileSync(join(servers.folder, name), text);
