@@ -288,16 +288,17 @@ install_site_400() {
 
 # The only process of a box has User=root, and the unit of 4.0.0.
 keep_sole_owner() {
+  local name=root
   dpkg --fsys-tarfile /opt/4.0.0.deb | tar -xO ./usr/share/doc/tidegate/examples/site/$user@.service >/etc/systemd/system/$user@.service
   drop controller
-  guarded root
-  cp -r /srv/root /tmp/current && install -d /opt/site/workers/root && mv /tmp/current /opt/site/workers/root
-  install -D -m 0644 /srv/root/service.ini /etc/systemd/system/$user@root.service.d/00-folder.conf
+  guarded $name
+  cp -r /srv/$name /tmp/current && install -d /opt/site/workers/$name && mv /tmp/current /opt/site/workers/$name
+  install -D -m 0644 /srv/$name/service.ini /etc/systemd/system/$user@$name.service.d/00-folder.conf
   systemctl daemon-reload
-  systemctl start $user@root
-  soon test -O $state/root -a -O $state
-  put root
-  expect "the only user keeps its state" "$(stat -c %U $state $state/root | xargs)" "root root"
+  systemctl start $user@$name
+  soon test -O $state/$name -a -O $state
+  put $name
+  expect "the only user keeps its state" "$(stat -c %U $state $state/$name | xargs)" "root root"
 }
 
 upgrade_site() {
