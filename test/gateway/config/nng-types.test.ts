@@ -69,3 +69,14 @@ test('check names frame = topic where the default delimiter cannot end the topic
   expect(work('local_topic = "a/#", nng_delimiter = "#"')).toEqual([]);
   expect(work('local_topic = "a/+"')).toEqual([]);
 });
+
+test('later_reply and failed_reply are refused if one begins with the other', () => {
+  const work = (later: string, failed: string): string =>
+    `bridges.nng.req.w { enable = true, req_url = "ipc:///w", later_reply = "${later}", failed_reply = "${failed}"
+      work = [ { local_topic = "a" } ] }`;
+  const refusal = [expect.stringContaining('cannot be told from later_reply')];
+  expect(problems(work('no', 'no: broken'))).toEqual(refusal);
+  expect(problems(work('no: later', 'no'))).toEqual(refusal);
+  expect(problems(work('no', 'no'))).toEqual(refusal);
+  expect(warnings(work('later', 'failed'))).toEqual([]);
+});
