@@ -43,3 +43,14 @@ test('only the attempt that was just reported is marked as kept, and only once',
   expect(drops.latest().map(({ kept }) => kept)).toEqual([1, 0, 0]);
   expect([drops.count('denied'), drops.kept('denied'), drops.keptCount]).toEqual([2, 1, 1]);
 });
+
+test('a dead letter that returns to its queue counts as kept in its own case only', () => {
+  const drops = new Drops();
+  for (const topic of ['a', 'b']) drops.report('dead-letter', topic, SENSOR, 'nng:work', 2);
+  drops.markRetried('a', 'nng:work');
+  drops.markRetried('not listed', 'nng:work');
+  expect(drops.latest().map(({ topic, count, kept }) => [topic, count, kept])).toEqual([
+    ['b', 2, 0],
+    ['a', 2, 1],
+  ]);
+});

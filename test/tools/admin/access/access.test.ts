@@ -334,6 +334,12 @@ describe('bearer tokens', () => {
     expect(reply.json.data).toMatchObject({ username: 'ann', role: 'operator', via: 'jwt' });
   });
 
+  test('a request without credentials is told that it needs a token', async () => {
+    const { server } = await jwtStage();
+    const reply = await ask(server.port, 'GET', '/api/v4/me', { user: null });
+    expect([reply.status, JSON.stringify(reply.json)]).toEqual([401, expect.stringContaining('takes tokens')]);
+  });
+
   test('a token without a role only reads', async () => {
     const made = await jwtStage();
     expect((await me(made, `Bearer ${await token({})}`)).json.data.role).toBe('viewer');
