@@ -58,10 +58,10 @@ describe('a lower limit of the recording', () => {
     return site;
   }
 
-  test('counts the messages that `keep` would delete', async () => {
+  test.for(['0', '1d'])('counts the messages that `keep` would delete, if it was %s', async (keep) => {
     const site = await filled('keep = 0', '1');
     const lastMs = Date.now();
-    expect(await warningsOf(site, record('keep = 1d'), /recorded/)).toEqual([]);
+    if (keep !== '0') expect(await warningsOf(site, record(`keep = ${keep}`), /recorded/)).toEqual([]);
     await expect.poll(() => Date.now() - lastMs, PATIENT).toBeGreaterThan(1100);
     expect(await warningsOf(site, record('keep = 1s'), /recorded/)).toEqual([
       '20 of the 20 recorded messages would be deleted, because they are older than record.keep',
